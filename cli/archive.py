@@ -55,7 +55,7 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
     ignore = context / f"{dockerfile or 'Dockerfile'}.dockerignore"
     if not ignore.is_file():
         ignore = context / ".dockerignore"
-    patterns = ignored_by(ignore.read_text().splitlines()) if ignore.is_file() else []
+    patterns = ignored_by(ignore.read_text(errors="surrogateescape").splitlines()) if ignore.is_file() else []
     kept = {dockerfile or "Dockerfile", ".dockerignore"}
     exceptions = any(exception for _, exception in patterns)
     for directory, folders, files in os.walk(context):
@@ -74,11 +74,14 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
                 yield place / name
 
 
-def pack(context: Path, dockerfile: str, extra: Path | None = None) -> IO[bytes]:
+def pack(
+    context: Path, dockerfile: str, extra: Path | None = None, further: Sequence[tuple[str, Path]] = ()
+) -> IO[bytes]:
     """The archive, in a temporary file that is gone when it is closed. `extra` is a Dockerfile from outside of
-    the context: it goes in as `dockerfile`."""
-    if not context.is_dir():
-        raise Invalid(f"unable to prepare context: path {str(context)!r} not found")
+    the context: it goes in as `dockerfile`. `further` are other contexts, each after its folder in the archive."""
+    for each in (context, *(place for _, place in further)):
+        if not each.is_dir():
+            raise Invalid(f"unable to prepare context: path {str(each)!r} not found")
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:
@@ -86,6 +89,9 @@ def pack(context: Path, dockerfile: str, extra: Path | None = None) -> IO[bytes]
                 tar.add(path, arcname=path.relative_to(context).as_posix(), recursive=False)
             if extra is not None:
                 tar.add(extra, arcname=dockerfile)
+            for folder, place in further:
+                for path in (place, *members(place, "")):
+                    tar.add(path, arcname=(folder / path.relative_to(place)).as_posix(), recursive=False)
         file.seek(0)
     except BaseException:
         file.close()

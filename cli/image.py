@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import archive, credentials, inspection, pruning, values
+from cli import credentials, inspection, pruning, values
 from cli.app import (
     App,
     connected,
@@ -24,6 +23,7 @@ from cli.app import (
     prune_filter_option,
     quiet_option,
 )
+from cli.building import build_on
 from cli.completion import complete, complete_images
 from cli.lazy import Entry, LazyGroup, needless_option, refused_option
 from cli.service_flags import BYTES
@@ -37,7 +37,6 @@ from pyswarm.node_commands import (
     Answer,
     BuildImage,
     BuildSecret,
-    Identified,
     InspectImage,
     ListImages,
     NodeRequest,
@@ -46,6 +45,7 @@ from pyswarm.node_commands import (
     PushImage,
     RemoveImages,
     TagImage,
+    build_secret,
 )
 
 if TYPE_CHECKING:
@@ -510,44 +510,6 @@ def _secret(text: str) -> BuildSecret:
             raise Invalid(f"invalid secret {text!r}: the variable {variable} is not set")
         return {"id": name, "value": os.environ[variable]}
     try:
-        return {"id": name, "value": Path(source or name).read_text()}
-    except (OSError, UnicodeDecodeError) as error:
+        return build_secret(name, Path(source or name).read_bytes())
+    except OSError as error:
         raise Invalid(f"invalid secret {text!r}: {error}") from None
-
-
-async def build_on(client: Client, asked: BuildImage, node: str, say: nodes.Say) -> Identified:
-    """Build on a node from a directory here, standard input ("-") or a URL, with all logins of this user."""
-    asked = replace(asked, auths=credentials.registry_auths())
-    if _remote(asked.context):
-        return await nodes.ask(client, asked, node=node, say=say)
-    file, name = _packed(asked)
-    with file:
-        question = replace(asked, context="-", dockerfile=name)
-        return await nodes.ask(client, question, node=node, data=archive.pieces(file), say=say)
-
-
-def _remote(context: str) -> bool:
-    return "://" in context or context.startswith("git@")
-
-
-def _packed(asked: BuildImage) -> tuple[IO[bytes], str]:
-    """The archive to send, and the Dockerfile's name in it."""
-    context, dockerfile = asked.context, asked.dockerfile
-    if context == "-":
-        data = sys.stdin.buffer.read()
-        import io
-
-        if data[257:262] == b"ustar" or data[:2] == b"\x1f\x8b":
-            return io.BytesIO(data), dockerfile
-        return archive.pack_dockerfile(data), "Dockerfile"
-    place = Path(context)
-    if not dockerfile or asked.dockerfile_inline:
-        return archive.pack(place, ""), ""
-    path = Path(dockerfile)
-    inside = path if path.is_absolute() else (place / path if (place / path).exists() else path)
-    if not inside.is_file():
-        raise Invalid(f"unable to evaluate the Dockerfile: {inside} does not exist")
-    try:
-        return archive.pack(place, name := inside.resolve().relative_to(place.resolve()).as_posix()), name
-    except ValueError:
-        return archive.pack(place, ".pyswarm.Dockerfile", inside), ".pyswarm.Dockerfile"

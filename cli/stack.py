@@ -30,7 +30,7 @@ from cli.service import converge, show_tasks
 from cli.table import Layout, formatted, row
 from pyswarm.api import DeployRequest
 from pyswarm.errors import Invalid, NotFound, PyswarmError
-from pyswarm.node_commands import BuildImage, BuildSecret
+from pyswarm.node_commands import BuildImage, build_secret
 from pyswarm.objects import Service
 from pyswarm.specs import STACK_LABEL
 from pyswarm.stacks import action_line, check_name
@@ -213,18 +213,17 @@ async def _warn_of_nodes(client: Client) -> None:
 
 async def build_all(client: Client, builds: Sequence[Build]) -> None:
     """Build the stack's images on the manager's node, each once: the nodes get them from there."""
-    done: set[str] = set()
-    for each in builds:
-        if each.image in done:
-            continue
-        done.add(each.image)
+    from compose.builds import in_order
+
+    for each in in_order(builds):
         await build_one(client, each)
 
 
 async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:
     """Build one image and return its id. The build's own lines are shown when they are asked for, and when it
     fails."""
-    from cli.image import build_on, nodes_say
+    from cli.building import build_on
+    from cli.image import nodes_say
 
     if not quiet:
         click.echo(f"Building {build.image}", err=True)
@@ -243,9 +242,7 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
         shm_size=build.shm_size,
         extra_hosts=build.extra_hosts,
         additional_contexts=build.additional_contexts,
-        secrets=tuple(
-            BuildSecret(id=key, value=data.decode(errors="replace")) for key, data in build.secrets.items()
-        ),
+        secrets=tuple(build_secret(key, data) for key, data in build.secrets.items()),
         ssh=build.ssh,
         ulimits=build.ulimits,
         platforms=build.platforms,

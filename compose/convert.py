@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Literal, cast
 
 from compose import model, parts, verdict
+from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.project import Project
 from compose.short import MAX_PORTS
@@ -55,40 +56,6 @@ MAX_CONFIG = 1000 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Build:
-    """An image to build before the stack is deployed."""
-
-    service: str
-    """The service's short name."""
-    image: str
-    """The tag that the service runs."""
-    context: str
-    """Absolute directory, or the URL of a git repository or archive."""
-    dockerfile: str = "Dockerfile"
-    """Relative to the context, or absolute; "" when `dockerfile_inline` is set."""
-    dockerfile_inline: str = ""
-    args: Mapping[str, str]
-    target: str = ""
-    labels: Mapping[str, str]
-    tags: tuple[str, ...] = ()
-    """More tags for the same image."""
-    cache_from: tuple[str, ...] = ()
-    no_cache: bool = False
-    pull: bool = False
-    network: str = ""
-    shm_size: int = 0
-    extra_hosts: tuple[str, ...] = ()
-    """`name:address`, as buildah's --add-host takes them."""
-    additional_contexts: Mapping[str, str]
-    secrets: Mapping[str, bytes]
-    """Build secrets by id."""
-    ssh: tuple[str, ...] = ()
-    ulimits: tuple[str, ...] = ()
-    """`name=soft:hard`."""
-    platforms: tuple[str, ...] = ()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class StackSpecs:
     """Everything that a stack is to be, by full names, each kind sorted by name."""
 
@@ -115,11 +82,6 @@ def convert_stack(project: Project, stack: str, *, one_machine: bool = False) ->
     of ports cannot be published, ...
     """
     return _Converter(project, stack, one_machine).convert()
-
-
-def image_name(stack: str, service: str) -> str:
-    """The tag of a service that says `build` and no `image`: docker compose's rule, `stack-service`."""
-    return f"{stack}-{service}:latest"
 
 
 _PART = r"[a-z0-9]+(?:(?:\.|_{1,2}|-+)[a-z0-9]+)*"
@@ -162,11 +124,8 @@ class _Converter:
         volumes, external_volumes = self._volumes()
         secrets = self._file_objects("secret", self._project.secrets)
         configs = self._file_objects("config", self._project.configs)
-        builds = [
-            self._build(name, service.build, service)
-            for name, service in sorted(self._services.items())
-            if service.build is not None
-        ]
+        builder = Builds(self._project, self._stack, self._report)
+        builds = [build for name in sorted(self._services) if (build := builder.of(name)) is not None]
         self._report.check()
         return StackSpecs(
             stack=self._stack,
@@ -749,40 +708,4 @@ class _Converter:
             labels={**entry.labels, **self._labels},
             data=data,
             templating=Driver(name=entry.template_driver) if entry.template_driver else None,
-        )
-
-    def _build(self, name: str, build: model.Build, service: model.Service) -> Build:
-        secrets: dict[str, bytes] = {}
-        for index, mount in enumerate(build.secrets):
-            content = self._project.contents[("secret", mount.source)]
-            path = f"{child_path('services', name)}.build.secrets[{index}]"
-            at = self._project.position("services", name, "build", "secrets")
-            if self._project.secrets[mount.source].external:
-                self._report.error(
-                    "a build cannot use an external secret: its data stays in the cluster", path, at
-                )
-            elif content.missing:
-                self._report.error(content.missing, path, at)
-            secrets[mount.target or mount.source] = content.data
-        return Build(
-            service=name,
-            image=service.image or image_name(self._stack, name),
-            context=build.context,
-            dockerfile=build.dockerfile,
-            dockerfile_inline=build.dockerfile_inline,
-            args={key: value for key, value in build.args.items() if value is not None},
-            target=build.target,
-            labels=build.labels,
-            tags=tuple(build.tags),
-            cache_from=tuple(build.cache_from),
-            no_cache=build.no_cache,
-            pull=build.pull or service.pull_policy == "always",
-            network=build.network,
-            shm_size=build.shm_size,
-            extra_hosts=tuple(entry.replace("=", ":", 1) for entry in build.extra_hosts),
-            additional_contexts=build.additional_contexts,
-            secrets=secrets,
-            ssh=tuple(build.ssh),
-            ulimits=tuple(parts.build_ulimit(key, value) for key, value in sorted(build.ulimits.items())),
-            platforms=tuple(build.platforms) or ((service.platform,) if service.platform else ()),
         )

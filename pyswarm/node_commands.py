@@ -254,6 +254,11 @@ class BuildSecret(TypedDict, total=False):
     value: str
 
 
+def build_secret(id: str, data: bytes) -> BuildSecret:
+    """Bytes that are no UTF-8 travel as lone surrogates."""
+    return BuildSecret(id=id, value=data.decode(errors="surrogateescape"))
+
+
 RED = "\x1b[91m"
 
 

@@ -11,23 +11,25 @@ import copy
 import os
 import stat
 import tarfile
-from collections.abc import Iterator
 from pathlib import Path
 
 _HAS_FILTERS = hasattr(tarfile, "data_filter")
 
 
-def unpack(tar: tarfile.TarFile, target: Path) -> None:
-    """All of an archive. Links in it may point anywhere. Raises tarfile.TarError."""
+def unpack(tar: tarfile.TarFile, target: Path, *, modes: bool = False) -> None:
+    """All of an archive. Links in it may point anywhere. `modes` keeps them whole, for a target that nobody else
+    reaches. Raises tarfile.TarError."""
+
+    def checked(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
+        safe = tarfile.tar_filter(member, path) if _HAS_FILTERS else _inside(member, target)
+        if modes:
+            safe.mode = member.mode
+        return safe
+
     if _HAS_FILTERS:
-        tar.extractall(target, filter="tar")
-        return
-
-    def members() -> Iterator[tarfile.TarInfo]:
-        for member in tar:
-            yield _inside(member, target)
-
-    tar.extractall(target, members())
+        tar.extractall(target, filter=checked)
+    else:
+        tar.extractall(target, (checked(member, str(target)) for member in tar))
 
 
 def unpack_data(tar: tarfile.TarFile, member: tarfile.TarInfo, target: Path, *, keep: bool = False) -> None:

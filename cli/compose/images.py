@@ -53,8 +53,9 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
 async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
     """Build on the project's node, one after the other."""
     from cli.stack import build_one
+    from compose.builds import in_order
 
-    for each in build_all_services(builds):
+    for each in in_order(builds):
         say("Image", each.image, "Building")
         if settings().dry_run:
             continue
@@ -174,8 +175,9 @@ async def build(
     if not specs.builds:
         warn("no services to build")
     from cli.image import build_args as arguments
+    from compose.builds import in_order
 
-    for each in build_all_services(specs.builds):
+    for each in in_order(specs.builds):
         asked = replace(
             each,
             args={**each.args, **arguments(build_args)},

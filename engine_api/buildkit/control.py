@@ -7,27 +7,22 @@ Dockerfile; the first call waits until that has `Return`ed. Nothing but Dockerfi
 from __future__ import annotations
 
 import asyncio
-import base64
-import json
 import platform
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
-from contextlib import aclosing
-from dataclasses import replace
 from typing import Any, cast
 
 import grpc
 from google.protobuf.message import Message
 
 from engine_api.buildkit import request
+from engine_api.buildkit.inputs import made
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
-from engine_api.buildkit.session import Session, packed, read
+from engine_api.buildkit.session import Session
 from engine_api.call import Backend
 from pyswarm import __version__, nodes
-from pyswarm.dockerfiles import secrets
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.node_commands import BuildImage, BuildSecret, PruneImages
-from pyswarm.registries import HUB
+from pyswarm.node_commands import PruneImages
 
 PATIENCE = 20.0
 """Seconds that the calls and the session of one build may come apart."""
@@ -143,8 +138,8 @@ class Builder:
                 asked = await asyncio.shield(build.asked)
                 session = await asyncio.shield(self.session(asked.session))
             wanted = request.arguments(options, asked.exporter, asked.exporter_attrs)
-            id = await self._made(
-                session, options, wanted, lambda text: build.told.put_nowait(steps.line(text))
+            id = await made(
+                self._backend, session, options, wanted, lambda text: build.told.put_nowait(steps.line(text))
             )
         except TimeoutError:
             raise Unavailable("the client has opened no session for its build") from None
@@ -154,67 +149,6 @@ class Builder:
         build.told.put_nowait(steps.end())
         digest = f"sha256:{id}"
         build.response = {"containerimage.config.digest": digest, "containerimage.digest": digest}
-
-    async def _made(
-        self, session: Session, options: Mapping[str, str], asked: BuildImage, say: nodes.Say
-    ) -> str:
-        """Build with the client's files; the image's id."""
-        name = options.get("filename") or "Dockerfile"
-        remote = options.get("context", "")
-        if remote.startswith(request.UPLOADED):
-            asked = replace(asked, dockerfile=name)
-            async with aclosing(session.upload(remote.removeprefix(request.UPLOADED))) as data:
-                return (await nodes.ask(self._backend.client, asked, data=data, say=say))["id"]
-        wanted = [name, f"{name}.dockerignore", ".dockerignore"]
-        texts: Mapping[str, bytes] = {}
-        if not remote or options.get("dockerfilekey"):
-            async with aclosing(session.files("dockerfile", include=wanted)) as files:
-                texts = await read(files)
-            if name not in texts:
-                raise Invalid(f"failed to read dockerfile: open {name}: no such file or directory")
-            text = texts[name].decode(errors="surrogateescape")
-            auths, private = await _private(session, text, asked.args)
-            asked = replace(asked, dockerfile_inline=text, auths=auths, secrets=private)
-        if remote:
-            asked = replace(asked, context=remote, dockerfile="" if texts else name)
-            return (await nodes.ask(self._backend.client, asked, say=say))["id"]
-        if f"{name}.dockerignore" not in texts:
-            async with aclosing(session.files("context", include=[".dockerignore"])) as files:
-                texts = {**texts, **await read(files)}
-        ignore = texts.get(f"{name}.dockerignore", texts.get(".dockerignore", b""))
-        exclude = request.excluded(ignore.decode(errors="replace"))
-        async with (
-            aclosing(session.files("context", exclude=exclude)) as files,
-            aclosing(packed(files)) as data,
-        ):
-            return (await nodes.ask(self._backend.client, asked, data=data, say=say))["id"]
-
-
-async def _private(
-    session: Session, dockerfile: str, arguments: Mapping[str, str]
-) -> tuple[Mapping[str, str], tuple[BuildSecret, ...]]:
-    """The logins and the secrets that a Dockerfile needs, as far as the client has them."""
-    auths: dict[str, str] = {}
-    for registry in request.registries(dockerfile, arguments):
-        user, password = await session.login(registry)
-        if user:
-            auths[HUB if registry == "docker.io" else registry] = _header(user, password)
-    found = {name: await session.secret(name) for name in secrets(dockerfile)}
-    given = (
-        BuildSecret(id=name, value=_text(name, data)) for name, data in found.items() if data is not None
-    )
-    return auths, tuple(given)
-
-
-def _header(user: str, password: str) -> str:
-    return base64.urlsafe_b64encode(json.dumps({"username": user, "password": password}).encode()).decode()
-
-
-def _text(name: str, data: bytes) -> str:
-    try:
-        return data.decode()
-    except UnicodeDecodeError:
-        raise Invalid(f"secret {name}: only text is served") from None
 
 
 def _worker() -> pb.WorkerRecord:

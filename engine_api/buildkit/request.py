@@ -25,10 +25,10 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
     if "," in options.get("platform", ""):
         raise Invalid("one build makes an image for one platform: build each by itself")
     contexts = dict(_named(options, "context:"))
-    if local := sorted(
-        name for name, place in contexts.items() if place.startswith(("local:", "input:", "oci-"))
-    ):
-        raise Invalid(f"build context {local[0]}: only images and URLs are served as further contexts")
+    if others := sorted(name for name, place in contexts.items() if place.startswith(("input:", "oci-"))):
+        raise Invalid(
+            f"build context {others[0]}: only folders, images and URLs are served as further contexts"
+        )
     return BuildImage(
         context="-",
         tags=tuple(_tagged(name) for name in exported.get("name", "").split(",") if name),

@@ -1,4 +1,4 @@
-"""What a client offers on its session: files of the build's context, logins and secrets.
+"""What a client offers on its session: files of the build's context, logins, secrets and SSH agents.
 
 A directory comes by fsutil's protocol: the client names all files in one order, by which they are numbered; for each
 that we ask for come its data, and an empty piece at its end; both sides say that they are done.
@@ -19,7 +19,7 @@ import grpc
 import grpc.aio
 
 from engine_api.buildkit.pb import messages_pb2 as pb
-from pyswarm.concurrency import beside, end, until_first
+from pyswarm.concurrency import beside, end, first_result, until_first
 from pyswarm.errors import Invalid, Unavailable
 
 T = TypeVar("T")
@@ -52,6 +52,36 @@ class Session:
             "/moby.buildkit.secrets.v1.Secrets/GetSecret", pb.GetSecretRequest(id=id), pb.GetSecretResponse
         )
         return answer.data if answer is not None else None
+
+    async def has_agent(self, id: str) -> bool:
+        """Whether the client offers an SSH agent of that name."""
+        return (
+            await self._ask("/moby.sshforward.v1.SSH/CheckAgent", pb.CheckAgentRequest(id=id), pb.Empty)
+            is not None
+        )
+
+    async def join_agent(self, id: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Lead a connection to that agent, until one side ends."""
+        call = self._channel.stream_stream(
+            "/moby.sshforward.v1.SSH/ForwardAgent", pb.Bytes.SerializeToString, pb.Bytes.FromString
+        )(None, metadata=(("buildkit.ssh.id", id),))
+
+        async def questions() -> None:
+            while data := await reader.read(io.DEFAULT_BUFFER_SIZE):
+                await call.write(pb.Bytes(data=data))
+
+        async def answers() -> None:
+            while isinstance(piece := await call.read(), pb.Bytes):
+                writer.write(piece.data)
+                await writer.drain()
+
+        try:
+            await first_result(questions(), answers())
+        except (ConnectionError, asyncio.InvalidStateError, grpc.aio.AioRpcError):
+            pass  # the step that asked finds its connection closed
+        finally:
+            call.cancel()
+            writer.close()
 
     async def upload(self, place: str) -> AsyncGenerator[bytes]:
         """What the client reads from its standard input, which it names by a URL's path."""

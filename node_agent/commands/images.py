@@ -19,6 +19,7 @@ from node_agent.images.builder import Said
 from node_agent.images.listing import ImageSummary
 from node_agent.images.transfer import CHUNK
 from pyswarm import node_commands as ask
+from pyswarm.dockerfiles import PACKED
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.references import parse
 from pyswarm.unpacking import unpack
@@ -163,7 +164,14 @@ class ImageCommands:
             context = work / "context"
             context.mkdir()
             await asyncio.to_thread(_unpack, work / "context.tar", context)
-            return {"id": await self._images.build(replace(asked, context=str(context)), exchange.say)}
+            if (context / PACKED).is_dir():
+                (context / PACKED).rename(work / PACKED)
+            further = {
+                name: str(work / place) if place.startswith(f"{PACKED}/") else place
+                for name, place in asked.additional_contexts.items()
+            }
+            asked = replace(asked, context=str(context), additional_contexts=further)
+            return {"id": await self._images.build(asked, exchange.say)}
 
     # ------------------------------------------------------------------------------ archives
 
@@ -240,6 +248,6 @@ def _unpack(archive: Path, target: Path) -> None:
     point anywhere, as in any context: the builder follows them inside of it."""
     try:
         with tarfile.open(archive) as tar:
-            unpack(tar, target)
+            unpack(tar, target, modes=True)
     except (tarfile.TarError, OSError) as error:
         raise Invalid(f"the build context is not a usable tar archive: {error}") from error

@@ -10,11 +10,13 @@ import tempfile
 from collections.abc import Awaitable, Callable, Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from node_agent.images import dockerfile
 from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags
+from node_agent.images.build_inputs import BuildInputs
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from pyswarm.clock import RandomIds
@@ -57,6 +59,7 @@ class Builder:
     """Builds into one store."""
 
     def __init__(self, library: Library) -> None:
+        self._library = library
         self._buildah = library.buildah
         self._store = library.store
         self._names = library.names
@@ -67,13 +70,21 @@ class Builder:
         """Build an image from a Dockerfile; returns its id. Every line that buildah prints goes to `progress`. Raises
         Invalid with the step that failed."""
         self._buildah.prepare()
+        text, made = _dockerfile(request), dockerfile.Written("", {}, {})
+        if text is not None:
+            made = await BuildInputs(self._library, request, partial(self._built, progress)).dockerfile(text)
+        for warning in made.warnings:
+            progress(f"Warning: {warning}")
+        return await self._built(progress, request, made)
+
+    async def _built(self, progress: Progress, request: BuildImage, made: dockerfile.Written) -> str:
+        """Without a text, buildah looks for the Dockerfile itself."""
         with (
             tempfile.TemporaryDirectory(dir=self._buildah.tmp, prefix="build-") as work,
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
         ):
-            text = _dockerfile(request)
-            environment = self._buildah.trusting(self._insecure_names(request, text or ""), Path(work))
+            environment = self._buildah.trusting(self._insecure_names(request, made.text), Path(work))
             id_file = Path(work) / "iid"
             argv = [
                 "build",
@@ -84,13 +95,11 @@ class Builder:
             ]
             if request.auths:
                 argv.append(f"--authfile={logins}")
-            if text is None:
-                argv += [f"--file={request.dockerfile}"] if request.dockerfile else []
-                await self._run(argv, request, dockerfile.Written("", {}, {}), progress, environment)
-            else:
-                made = dockerfile.written(text, request.args)
+            if made.text:
                 argv += _files(request, made, Path(work))
-                await self._run(argv, request, made, progress, environment)
+            elif request.dockerfile:
+                argv.append(f"--file={request.dockerfile}")
+            await self._run(argv, request, made, progress, environment)
             await self._names.given(*(parse(tag).made_name for tag in request.tags))
             if len(request.platforms) > 1:
                 return ""
@@ -118,7 +127,12 @@ class Builder:
                 *argv, request.context, progress=tell, complain=complain, environment=environment
             )
         except Invalid as error:
-            raise Invalid(made.as_people_wrote(str(error))) from error
+            newer = (
+                ": other flags need a newer buildah on the node"
+                if " only supports the --" in str(error)
+                else ""
+            )
+            raise Invalid(made.as_people_wrote(str(error)) + newer) from error
 
     @contextmanager
     def _tmpfs_dir(self) -> Generator[Path]:
@@ -229,7 +243,7 @@ def _secrets(request: BuildImage, private: Path) -> Iterator[str]:
         source, name = Path(secret.get("source", "")), secret.get("id", "")
         if (value := secret.get("value")) is not None:
             source = private / str(number)
-            source.write_text(value)
+            source.write_bytes(value.encode(errors="surrogateescape"))
         elif not source.is_file():
             raise Invalid(f"build.secrets[{number}]: secret {name}: no file {source}")
         yield f"--secret=id={name},src={source}"

@@ -21,6 +21,8 @@ DAYS: Mapping[str, tuple[str, Sequence[str]]] = {
     "docker": ("", ("bash", "docker.sh")),
     "swarm": ("", ("bash", "swarm.sh")),
     "compose": ("", ("bash", "compose.sh")),
+    "builds": ("", ("bash", "builds.sh")),
+    "docker_py": ("", (sys.executable, "docker_py.py")),
     "dockerode": ("node", ("node", "dockerode.mjs")),
     "testcontainers_node": ("node", ("node", "testcontainers_node.mjs")),
     "testcontainers_python": ("python", (sys.executable, "testcontainers_python.py")),

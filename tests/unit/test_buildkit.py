@@ -52,7 +52,7 @@ def test_options() -> None:
         ({}, "local", "output 'local' is not served"),
         ({"requestid": "frontend.lint"}, "", "frontend.lint is not served"),
         ({"platform": "linux/amd64,linux/arm64"}, "", "one platform"),
-        ({"context:x": "local:x"}, "", "build context x"),
+        ({"context:x": "input:x"}, "", "build context x"),
     ],
 )
 def test_refusals(options: dict[str, str], exporter: str, words: str) -> None:

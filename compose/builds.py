@@ -1,0 +1,146 @@
+"""The images that a project builds, and their order."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from compose import model, parts
+from compose.errors import Report
+from compose.project import Project
+from compose.tree import child_path
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Build:
+    """An image to build before the stack is deployed."""
+
+    service: str
+    """The service's short name."""
+    image: str
+    """The tag that the service runs."""
+    context: str
+    """Absolute directory, or the URL of a git repository or archive."""
+    dockerfile: str = "Dockerfile"
+    """Relative to the context, or absolute; "" when `dockerfile_inline` is set."""
+    dockerfile_inline: str = ""
+    args: Mapping[str, str]
+    target: str = ""
+    labels: Mapping[str, str]
+    tags: tuple[str, ...] = ()
+    """More tags for the same image."""
+    cache_from: tuple[str, ...] = ()
+    no_cache: bool = False
+    pull: bool = False
+    network: str = ""
+    shm_size: int = 0
+    extra_hosts: tuple[str, ...] = ()
+    """`name:address`, as buildah's --add-host takes them."""
+    additional_contexts: Mapping[str, str]
+    secrets: Mapping[str, bytes]
+    """Build secrets by id."""
+    ssh: tuple[str, ...] = ()
+    ulimits: tuple[str, ...] = ()
+    """`name=soft:hard`."""
+    platforms: tuple[str, ...] = ()
+    bases: tuple[Build, ...] = ()
+    """Those of the services whose images are among its further contexts."""
+
+
+def image_name(stack: str, service: str) -> str:
+    """The tag of a service that says `build` and no `image`: docker compose's rule, `stack-service`."""
+    return f"{stack}-{service}:latest"
+
+
+def in_order(builds: Sequence[Build]) -> list[Build]:
+    """Each image once, after its bases, which it then names no more."""
+    found: dict[str, Build] = {}
+
+    def take(build: Build) -> None:
+        if build.image not in found:
+            for base in build.bases:
+                take(base)
+            found[build.image] = replace(build, bases=())
+
+    for each in builds:
+        take(each)
+    return list(found.values())
+
+
+class Builds:
+    """Of one project; mistakes go to `report`."""
+
+    def __init__(self, project: Project, stack: str, report: Report) -> None:
+        self._project = project
+        self._stack = stack
+        self._report = report
+        self._made: dict[str, Build | None] = {}
+
+    def of(self, name: str) -> Build | None:
+        """None for a service that builds nothing, and for one that is asked for by its own bases."""
+        if name not in self._made:
+            self._made[name] = None
+            service = self._project.services.get(name) or self._project.disabled.get(name)
+            if service is not None and service.build is not None:
+                self._made[name] = self._build(name, service.build, service)
+        return self._made[name]
+
+    def _contexts(self, name: str, build: model.Build) -> tuple[Mapping[str, str], tuple[Build, ...]]:
+        """The further contexts with images in place of services, and the builds of these."""
+        contexts, bases = dict(build.additional_contexts), list[Build]()
+        for key, place in build.additional_contexts.items():
+            kind, _, other = place.partition(":")
+            if kind == "service" and (base := self.of(other)) is not None:
+                contexts[key] = f"docker-image://{base.image}"
+                bases.append(base)
+            elif kind == "service":
+                self._report.error(
+                    f'service "{other}" has no "build" that can be done before this one',
+                    child_path(f"{child_path('services', name)}.build.additional_contexts", key),
+                    self._project.position("services", name, "build", "additional_contexts", key),
+                )
+        return contexts, tuple(bases)
+
+    def _key(self, entry: str) -> str:
+        """An entry of `ssh`, whose path is from the project's directory."""
+        id, _, path = entry.partition("=")
+        return entry if path[:1] in ("", "~") else f"{id}={posixpath.join(self._project.directory, path)}"
+
+    def _build(self, name: str, build: model.Build, service: model.Service) -> Build:
+        secrets: dict[str, bytes] = {}
+        for index, mount in enumerate(build.secrets):
+            content = self._project.contents[("secret", mount.source)]
+            path = f"{child_path('services', name)}.build.secrets[{index}]"
+            at = self._project.position("services", name, "build", "secrets")
+            if self._project.secrets[mount.source].external:
+                self._report.error(
+                    "a build cannot use an external secret: its data stays in the cluster", path, at
+                )
+            elif content.missing:
+                self._report.error(content.missing, path, at)
+            secrets[mount.target or mount.source] = content.data
+        contexts, bases = self._contexts(name, build)
+        return Build(
+            service=name,
+            image=service.image or image_name(self._stack, name),
+            context=build.context,
+            dockerfile=build.dockerfile,
+            dockerfile_inline=build.dockerfile_inline,
+            args={key: value for key, value in build.args.items() if value is not None},
+            target=build.target,
+            labels=build.labels,
+            tags=tuple(build.tags),
+            cache_from=tuple(build.cache_from),
+            no_cache=build.no_cache,
+            pull=build.pull or service.pull_policy == "always",
+            network=build.network,
+            shm_size=build.shm_size,
+            extra_hosts=tuple(entry.replace("=", ":", 1) for entry in build.extra_hosts),
+            additional_contexts=contexts,
+            bases=bases,
+            secrets=secrets,
+            ssh=tuple(map(self._key, build.ssh)),
+            ulimits=tuple(parts.build_ulimit(key, value) for key, value in sorted(build.ulimits.items())),
+            platforms=tuple(build.platforms) or ((service.platform,) if service.platform else ()),
+        )

@@ -1,0 +1,122 @@
+"""A build on this node with what a client's session offers."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import tarfile
+import tempfile
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import AsyncExitStack, ExitStack, aclosing, asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from engine_api.buildkit import request
+from engine_api.buildkit.session import Session, packed, read
+from engine_api.call import Backend
+from pyswarm import nodes
+from pyswarm.dockerfiles import PACKED, agents, secrets
+from pyswarm.errors import Invalid
+from pyswarm.node_commands import BuildImage, BuildSecret, build_secret
+from pyswarm.registries import HUB
+
+Entries = AsyncGenerator[tuple[tarfile.TarInfo, bytes]]
+_LOCAL = "local:"
+
+
+async def made(
+    backend: Backend, session: Session, options: Mapping[str, str], asked: BuildImage, say: nodes.Say
+) -> str:
+    """Build with the client's files; the image's id."""
+    name = options.get("filename") or "Dockerfile"
+    remote = options.get("context", "")
+    contexts = asked.additional_contexts
+    local = [key for key, place in contexts.items() if place.startswith(_LOCAL)]
+    if remote and local:
+        raise Invalid(f"build context {local[0]}: a further folder needs a build whose own context is one")
+    if remote.startswith(request.UPLOADED):
+        async with aclosing(session.upload(remote.removeprefix(request.UPLOADED))) as data:
+            return (await nodes.ask(backend.client, replace(asked, dockerfile=name), data=data, say=say))[
+                "id"
+            ]
+    async with AsyncExitStack() as stack:
+        texts: Mapping[str, bytes] = {}
+        if not remote or options.get("dockerfilekey"):
+            texts = await _texts(session, "dockerfile", name, f"{name}.dockerignore")
+            if name not in texts:
+                raise Invalid(f"failed to read dockerfile: open {name}: no such file or directory")
+            text = texts[name].decode(errors="surrogateescape")
+            auths, private = await _private(session, text, asked.args)
+            ssh = await stack.enter_async_context(_agents(session, agents(text), backend.config.run))
+            asked = replace(asked, dockerfile_inline=text, auths=auths, secrets=private, ssh=ssh)
+        if remote:
+            asked = replace(asked, context=remote, dockerfile="" if texts else name)
+            return (await nodes.ask(backend.client, asked, say=say))["id"]
+        places = {key: f"{PACKED}/{number}" for number, key in enumerate(local)}
+        further = {places[key]: contexts[key].removeprefix(_LOCAL) for key in local}
+        asked = replace(asked, additional_contexts={**contexts, **places})
+        async with (
+            aclosing(_contexts(session, texts.get(f"{name}.dockerignore"), further)) as files,
+            aclosing(packed(files)) as data,
+        ):
+            return (await nodes.ask(backend.client, asked, data=data, say=say))["id"]
+
+
+async def _texts(session: Session, directory: str, *names: str) -> Mapping[str, bytes]:
+    async with aclosing(session.files(directory, include=names)) as files:
+        return await read(files)
+
+
+async def _files(session: Session, directory: str, ignore: bytes | None = None) -> Entries:
+    """A directory without what `ignore` names, or else its own `.dockerignore`."""
+    if ignore is None:
+        ignore = (await _texts(session, directory, ".dockerignore")).get(".dockerignore", b"")
+    return session.files(directory, exclude=request.excluded(ignore.decode(errors="replace")))
+
+
+async def _contexts(session: Session, ignore: bytes | None, further: Mapping[str, str]) -> Entries:
+    """The build's context, and the client's `further` directories by their folders in it."""
+    async with aclosing(await _files(session, "context", ignore)) as files:
+        async for entry in files:
+            yield entry
+    for folder, directory in further.items():
+        top = tarfile.TarInfo(folder)
+        top.type, top.mode = tarfile.DIRTYPE, 0o755
+        yield top, b""
+        async with aclosing(await _files(session, directory)) as files:
+            async for info, data in files:
+                if not data:
+                    info.name = f"{folder}/{info.name}"
+                    info.linkname = f"{folder}/{info.linkname}" if info.islnk() else info.linkname
+                yield info, data
+
+
+@asynccontextmanager
+async def _agents(session: Session, names: Sequence[str], run: Path) -> AsyncGenerator[tuple[str, ...]]:
+    """Sockets for root alone that lead to the client's SSH agents, as `id=path`. The keys stay with the client."""
+    with tempfile.TemporaryDirectory(dir=run, prefix="ssh-") as directory, ExitStack() as servers:
+        paths = {id: f"{directory}/{n}" for n, id in enumerate(names) if await session.has_agent(id)}
+        for id, path in paths.items():
+            server = await asyncio.start_unix_server(partial(session.join_agent, id), path)
+            servers.callback(server.close)
+        yield tuple(f"{id}={path}" for id, path in paths.items())
+
+
+async def _private(
+    session: Session, dockerfile: str, arguments: Mapping[str, str]
+) -> tuple[Mapping[str, str], tuple[BuildSecret, ...]]:
+    """The logins and the secrets that a Dockerfile needs, as far as the client has them."""
+    auths: dict[str, str] = {}
+    for registry in request.registries(dockerfile, arguments):
+        user, password = await session.login(registry)
+        if user:
+            auths[HUB if registry == "docker.io" else registry] = _header(user, password)
+    found = {name: await session.secret(name) for name in secrets(dockerfile)}
+    given = (build_secret(name, data) for name, data in found.items() if data is not None)
+    return auths, tuple(given)
+
+
+def _header(user: str, password: str) -> str:
+    return base64.urlsafe_b64encode(json.dumps({"username": user, "password": password}).encode()).decode()

@@ -1,0 +1,16 @@
+"""A Dockerfile of today, by BuildKit's rules, in the words that every release of buildah knows. Pure."""
+
+from node_agent.images.dockerfile.stages import Answer, Contents, Knows, Question, Settings
+from node_agent.images.dockerfile.writing import CONTEXT, Written, ignore_file, written
+
+__all__ = [
+    "CONTEXT",
+    "Answer",
+    "Contents",
+    "Knows",
+    "Question",
+    "Settings",
+    "Written",
+    "ignore_file",
+    "written",
+]
