@@ -22,3 +22,9 @@ def confirmed(warning: str, force: bool) -> bool:
 def chosen(filters: Sequence[str], now: float, *, until: bool = True) -> Chosen:
     """Read `--filter`s. Raises Invalid for others than docker's."""
     return pruning.chosen(values.filters(filters), now, until=until)
+
+
+def tell(kind: str, deleted: Sequence[str]) -> None:
+    """Name what has gone, if anything has."""
+    if deleted:
+        click.echo(f"Deleted {kind}:\n" + "".join(f"{name}\n" for name in deleted))

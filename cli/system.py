@@ -14,7 +14,8 @@ from cli.lazy import Entry, LazyGroup
 from cli.table import Layout, formatted, row
 from pyswarm import human, nodes
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import DiskUse, ListImages, PruneImages, PruneVolumes, Sizes
+from pyswarm.node_commands import DiskUse, ListImages, Sizes
+from pyswarm.volumes import prune as prune_volumes
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -153,15 +154,12 @@ async def prune(
         return
     failures = inspection.Failures()
     await network.prune_unused(client, chosen, failures)
-    asked: dict[str, PruneImages | PruneVolumes] = {"Images": await image.unused(client, everything, chosen)}
+    asked = await image.unused(client, everything, chosen)
+    answers = [("Images", await nodes.ask(client, asked, node=each.id)) for each in await nodes.ready(client)]
     if volumes:
-        asked["Volumes"] = PruneVolumes()
-    reclaimed = 0
-    for each in await nodes.ready(client):
-        for kind, question in asked.items():
-            answer = await nodes.ask(client, question, node=each.id)
-            if answer["deleted"]:
-                click.echo(f"Deleted {kind}:\n" + "".join(f"{name}\n" for name in answer["deleted"]))
-            reclaimed += answer["reclaimed"]
+        answers.append(("Volumes", await prune_volumes(client, chosen, named=False)))
+    for kind, answer in answers:
+        pruning.tell(kind, answer["deleted"])
+    reclaimed = sum(answer["reclaimed"] for _, answer in answers)
     click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
     failures.finish()

@@ -25,14 +25,14 @@ from cli.lazy import LazyGroup, refused_option
 from cli.table import Layout, formatted, row
 from cli.volume_backup import backed_up
 from engine_api import structs
-from pyswarm import human, nodes
+from pyswarm import human
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.gotemplate import Struct
-from pyswarm.node_commands import PruneVolumes
 from pyswarm.objects import NodeState, Volume
 from pyswarm.specs import Driver, VolumeSpec
-from pyswarm.volumes import Copy, copies_of, remove_copies, remove_volume
+from pyswarm.volumes import Copy, copies_of, remove_volume
+from pyswarm.volumes import prune as prune_volumes
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -340,25 +340,6 @@ async def prune(app: App, client: Client, everything: bool, filters: tuple[str, 
     kind = "all" if everything else "anonymous"
     if not pruning.confirmed(f"{kind} local volumes not used by at least one container.", force):
         return
-    removed: list[str] = []
-    failures = inspection.Failures()
-    for found in await client.volumes([("dangling", "true")]) if everything else ():
-        if not chosen.takes(found.spec.labels, found.meta.created_at):
-            continue
-        with failures.kept():
-            await client.remove("volume", found.id)
-            removed.append(found.spec.name)
-    # A node that has nothing of a service just now may still hold the volume that the service waits for.
-    keep = [v.spec.name for v in await client.volumes()] if everything else []
-    reclaimed = 0
-    if chosen.labels:  # which no anonymous volume has
-        for name in removed:
-            await remove_copies(client, name)
-    for each in () if chosen.labels else await nodes.ready(client):
-        answer = await nodes.ask(client, PruneVolumes(all=everything, keep=tuple(keep)), node=each.id)
-        removed += [name for name in answer.get("deleted") or () if name not in removed]
-        reclaimed += int(answer.get("reclaimed") or 0)
-    if removed:
-        click.echo("Deleted Volumes:\n" + "".join(f"{name}\n" for name in removed))
-    click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
-    failures.finish()
+    done = await prune_volumes(client, chosen, named=everything)
+    pruning.tell("Volumes", done["deleted"])
+    click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")

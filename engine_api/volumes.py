@@ -12,12 +12,12 @@ from aiohttp import web
 from engine_api import structs
 from engine_api.call import Call, Route, answer, done
 from engine_api.containers.view import Container, containers
-from pyswarm import nodes
+from pyswarm import nodes, volumes
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.labels import ANONYMOUS, carries
-from pyswarm.node_commands import ListVolumes, PruneVolumes, RemoveVolume
+from pyswarm.node_commands import ListVolumes
 from pyswarm.objects import Volume
 from pyswarm.pruning import chosen
 
@@ -106,9 +106,7 @@ async def remove(call: Call) -> web.Response:
     except Conflict as error:
         users = ", ".join(each.id for each in await _users(call.client, name))
         raise Conflict(f"remove {name}: volume is in use - [{users or error}]") from None
-    for each in await nodes.ready(call.client):
-        with suppress(NotFound):
-            await nodes.ask(call.client, RemoveVolume(name=name, force=True), node=each.id)
+    await volumes.remove_copies(call.client, name)
     return done(204)
 
 
@@ -123,21 +121,8 @@ async def prune(call: Call) -> web.Response:
     pairs = call.filters()
     everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
     meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
-    removed: list[str] = []
-    for found in await call.client.volumes([("dangling", "true")]):
-        if not everything and ANONYMOUS not in found.spec.labels:
-            continue
-        if meant.takes(found.spec.labels, found.meta.created_at):
-            with suppress(Conflict, NotFound):
-                await call.client.remove("volume", found.id)
-                removed.append(found.spec.name)
-    keep = [each.spec.name for each in await call.client.volumes()]
-    reclaimed = 0
-    for each in () if meant.labels else await nodes.ready(call.client):
-        result = await nodes.ask(call.client, PruneVolumes(all=everything, keep=tuple(keep)), node=each.id)
-        removed += [name for name in result["deleted"] if name not in removed]
-        reclaimed += result["reclaimed"]
-    return answer({"VolumesDeleted": removed, "SpaceReclaimed": reclaimed})
+    pruned = await volumes.prune(call.client, meant, named=everything)
+    return answer({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
 
 
 ROUTES = (

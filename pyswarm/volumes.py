@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pyswarm import nodes
 from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.labels import ANONYMOUS
 from pyswarm.moments import parse_rfc3339
-from pyswarm.node_commands import RemoveVolume, VolumeCopies
+from pyswarm.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume, VolumeCopies
 from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.pruning import Chosen
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -90,3 +93,26 @@ async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
             continue
         removed.append(_copy(node, {**(row or {}), "Name": name}))
     return removed
+
+
+async def prune(client: Client, chosen: Chosen, *, named: bool) -> Pruned:
+    """Remove the chosen volumes that nothing uses, with what the nodes have of them: those without a name, and with
+    `named` the others too."""
+    deleted: list[str] = []
+    for volume in await client.volumes([("dangling", "true")]):
+        if (named or ANONYMOUS in volume.spec.labels) and chosen.takes(volume.spec.labels, 0):
+            with suppress(Conflict, NotFound):
+                await client.remove("volume", volume.id)
+                deleted.append(volume.spec.name)
+    # A node that has nothing of a service just now may still hold the volume that the service waits for.
+    keep = {volume.spec.name for volume in await client.volumes()}
+    reclaimed = 0
+    for node in await nodes.ready(client):
+        rows = await nodes.ask(client, ListVolumes(), node=node.id) if chosen != Chosen() else ()
+        others = {row["Name"] for row in rows if not chosen.takes(row["Labels"], 0)} - set(deleted)
+        done = await nodes.ask(
+            client, PruneVolumes(all=named, keep=tuple(sorted(keep | others))), node=node.id
+        )
+        deleted += done["deleted"]
+        reclaimed += done["reclaimed"]
+    return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}

@@ -847,3 +847,13 @@ def test_events_of_nodes_tell_how_they_are() -> None:
     node = Node(id="n1", status=NodeStatus(state=NodeState.DOWN), spec=NodeSpec(availability="drain"))
     event = EventMessage(action="update", kind="node", id="n1", name="m1", object=ObjectBox(node=node))
     assert line(event).endswith("node update n1 (name=m1, state=down, availability=drain, role=worker)")
+
+
+@pytest.mark.parametrize("command", [("volume", "prune"), ("system", "prune", "--volumes")])
+@pytest.mark.parametrize(("chosen", "kept"), [("label!=dear", "dear"), ("label=dear", "plain")])
+def test_a_prune_keeps_the_volumes_that_its_filter_spares(swarm, command, chosen, kept):
+    nothing = {"deleted": [], "reclaimed": 0}
+    listed = [{"Name": "dear", "Labels": {"dear": ""}}, {"Name": "plain", "Labels": {}}]
+    swarm.played.answers |= {"volume.ls": listed, "volume.prune": nothing, "image.prune": nothing}
+    swarm(*command, "-f", "--filter", chosen)
+    assert dict(swarm.played.asked)["volume.prune"] == {"keep": [kept]}
