@@ -54,7 +54,11 @@ def _played(steps: int, seed: int) -> Outcome:
 
 
 def _hunted(name: str, seeds: Sequence[int]) -> Outcome | None:
-    found = hunt(name, seeds)
+    gc.enable()  # a hunt may be hundreds of histories
+    try:
+        found = hunt(name, seeds)
+    finally:
+        gc.disable()
     return _packed(found) if found is not None else None
 
 

@@ -13,8 +13,10 @@ from tests.sim.history import play
 from tests.sim.mutants import MUTANTS, hunt
 from tests.sim.pool import Pool
 
-HISTORIES = 2_000
-"""In CI, besides the few of the fast tests."""
+HISTORIES = 1_000
+"""In CI, besides the few of the fast tests; `make sim` plays more."""
+HUNTS = 6
+"""Bugs that one test looks for: all at once take longer than a test may on a busy machine."""
 
 
 @pytest.mark.parametrize("first", range(0, 9, 3))
@@ -48,14 +50,15 @@ def pool() -> Iterator[Pool]:
 
 
 @pytest.mark.sim
-@pytest.mark.parametrize("first", range(100, 100 + HISTORIES, 500))
+@pytest.mark.parametrize("first", range(100, 100 + HISTORIES, 200))
 def test_many_histories(pool: Pool, first: int) -> None:
-    for outcome in pool.play(range(first, first + 500)):
+    for outcome in pool.play(range(first, first + 200)):
         assert outcome.error is None, outcome.story()
 
 
 @pytest.mark.sim
-def test_every_bug_is_found(pool: Pool) -> None:
+@pytest.mark.parametrize("first", range(0, len(MUTANTS), HUNTS))
+def test_every_bug_is_found(pool: Pool, first: int) -> None:
     """None of the bugs of `tests.sim.mutants`, patched in one at a time, survives 300 histories."""
-    hunts = pool.hunt(MUTANTS, range(300))
+    hunts = pool.hunt(list(MUTANTS)[first : first + HUNTS], range(300))
     assert [name for name, found in hunts.items() if found.result() is None] == []
