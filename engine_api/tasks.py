@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Callable, Iterable
+
 from aiohttp import web
 
 from engine_api import logs, structs
-from engine_api.call import Call, Route, answer
+from engine_api.call import Call, Route, answer, begun
+from engine_api.structs.fields import Json
 from pyswarm.objects import Service, Task
 from pyswarm.up_to_date import Known, Matcher
 
@@ -13,20 +17,40 @@ UP_TO_DATE = "_up-to-date"
 """Not in the reference: docker's client asks for tasks of the present spec alone while it waits for a service."""
 
 
-async def ls(call: Call) -> web.Response:
-    """Without those of containers made by hand, whose services are not shown either."""
-    filters = call.filters()
-    found = await call.client.tasks([pair for pair in filters if pair[0] != UP_TO_DATE])
-    services = {service.id: service for service in await call.client.services()} if found else {}
-    tasks = [each for each in found if not _by_hand(each, services.get(each.service_id))]
-    if (UP_TO_DATE, "true") in filters:
+async def ls(call: Call) -> web.StreamResponse:
+    """A long list is sent as its parts come from the managers: one of them is in memory at a time."""
+    filters = [pair for pair in call.filters() if pair[0] != UP_TO_DATE]
+    page = await call.client.page("task", filters)
+    shown = await _showing(call)
+    if not page.next:
+        return answer(list(shown(page.tasks)))
+    response, comma = await begun(call, "application/json"), ""
+    await response.write(b"[")
+    while True:
+        if text := ",".join(json.dumps(each, separators=(",", ":")) for each in shown(page.tasks)):
+            await response.write(f"{comma}{text}".encode())
+            comma = ","
+        if not page.next:
+            await response.write_eof(b"]\n")
+            return response
+        page = await call.client.page("task", filters, page.next)
+
+
+async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
+    """What is told of tasks: nothing of containers made by hand, whose services are not shown either."""
+    services = {service.id: service for service in await call.client.services()}
+    networks = {network.id: network for network in await call.client.networks()}
+    matchers: dict[str, Matcher] | None = None
+    if (UP_TO_DATE, "true") in call.filters():
         known = Known({node.id: node for node in await call.client.nodes()}, services)
         matchers = {id: Matcher(known, service) for id, service in services.items()}
-        tasks = [
-            each for each in tasks if each.service_id in services and matchers[each.service_id].clean(each)
-        ]
-    networks = {network.id: network for network in await call.client.networks()}
-    return answer([structs.task(each, networks) for each in tasks])
+
+    def meant(task: Task) -> bool:
+        if _by_hand(task, services.get(task.service_id)):
+            return False
+        return matchers is None or (task.service_id in matchers and matchers[task.service_id].clean(task))
+
+    return lambda tasks: (structs.task(each, networks) for each in tasks if meant(each))
 
 
 def _by_hand(task: Task, service: Service | None) -> bool:

@@ -190,16 +190,21 @@ class Client:
 
     async def list(self, kind: Kind, filters: Sequence[tuple[str, str]] = ()) -> ListResponse:
         """Objects of one kind, sorted by the manager; see ListRequest for the filters."""
-        pairs = tuple(Filter(key=k, value=v) for k, v in filters)
-        request = ListRequest(kind=kind, filters=pairs, after="")
-        page: ListResponse = await self._stub.unary("Control.List", request)
+        page = await self.page(kind, filters)
         if not page.next:
             return page
         found = list(getattr(page, f"{kind}s"))
         while page.next:
-            page = await self._stub.unary("Control.List", replace(request, after=page.next))
+            page = await self.page(kind, filters, page.next)
             found += getattr(page, f"{kind}s")
         return replace(page, **{f"{kind}s": tuple(found)})
+
+    async def page(
+        self, kind: Kind, filters: Sequence[tuple[str, str]] = (), after: str = ""
+    ) -> ListResponse:
+        """A part of that list: the first, or the one that another names as `next`."""
+        pairs = tuple(Filter(key=k, value=v) for k, v in filters)
+        return await self._stub.unary("Control.List", ListRequest(kind=kind, filters=pairs, after=after))
 
     async def services(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Service, ...]:
         return (await self.list("service", filters)).services

@@ -214,6 +214,8 @@ async def test_a_list_that_comes_in_parts_is_whole(tmp_path: Path, monkeypatch: 
         whole = await rest("GET", "/tasks")
         monkeypatch.setattr("manager.control.query.PAGE", 3)
         assert len(whole) == 8 and await rest("GET", "/tasks") == whole
+        async with rest.http.get("/tasks") as response:
+            assert response.headers["Transfer-Encoding"] == "chunked", "and is not put together first"
 
 
 async def test_who_signs_is_told_as_docker_does(tmp_path: Path) -> None:
