@@ -10,11 +10,12 @@ from aiohttp import web
 
 from engine_api import structs, versions
 from engine_api.call import Call, Route, answer, done
+from engine_api.containers.look import image_of, refreshed
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, sent, told
 from engine_api.transfers import tagged
 from pyswarm import nodes
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.node_commands import (
     ImageHistory,
     InspectImage,
@@ -84,9 +85,27 @@ async def tag(call: Call) -> web.Response:
 
 
 async def remove(call: Call) -> web.Response:
-    await _inspected(call, call.part("name"))
+    image = await _inspected(call, call.part("name"))
+    if not call.flag("force") and len(image.get("RepoTags") or ()) < 2:
+        await _refuse_if_awaited(call, image)
     asked = RemoveImages(references=(call.part("name"),), force=call.flag("force"))
     return answer(await nodes.ask(call.client, asked))
+
+
+async def _refuse_if_awaited(call: Call, image: Image) -> None:
+    """Raise Conflict for the image of a container that was never started: its node knows nothing of that one yet."""
+    here = call.backend.config.node_id
+    for service in await call.client.services():
+        if service.spec.standalone and service.spec.stopped:
+            found = await refreshed(call.client, service)
+            if (
+                found.task is None
+                and found.node == here
+                and (await image_of(call.client, found)).get("Id") == image["Id"]
+            ):
+                raise Conflict(
+                    f"conflict: unable to remove {call.part('name')} (must force): container {found.name} is using it"
+                )
 
 
 async def prune(call: Call) -> web.Response:

@@ -41,15 +41,16 @@ HELD = 64 * 1024
 """Bytes of a log that wait for its end."""
 
 
-async def stream(call: Call, wanted: LogsRequest, *, tty: bool) -> web.StreamResponse:
+async def stream(call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False) -> web.StreamResponse:
     """The logs as they come; a short one that is not followed comes with the answer's head, as from dockerd: there are
-    clients that do not wait for more. What could not be read is told at the end, as clients stop there."""
+    clients that do not wait for more. What could not be read is told at the end, as clients stop there. With
+    `runs` its tasks are those of one container, so that a line ends with the task that began it."""
     kind = RAW if tty else MULTIPLEXED
     response = await begun(call, kind) if wanted.follow else None
     warnings: list[str] = []
     held = bytearray()
     try:
-        async for data in _shown(call, wanted, warnings, tty=tty):
+        async for data in _shown(call, wanted, warnings, tty=tty, runs=runs):
             held += data
             if response is not None or len(held) > HELD:
                 response = response or await begun(call, kind)
@@ -65,16 +66,21 @@ async def stream(call: Call, wanted: LogsRequest, *, tty: bool) -> web.StreamRes
     return response
 
 
-async def _shown(call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool) -> AsyncIterator[bytes]:
+async def _shown(
+    call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool
+) -> AsyncIterator[bytes]:
     """What the client is sent, a line or many at a time."""
     timestamps, details = call.flag("timestamps"), call.flag("details")
     if not (timestamps or details or wanted.follow):
-        lines = Lines(tty)
+        lines, task = Lines(tty), ""
         async for message in call.client.log_batches(wanted):
             if message.warning:
                 warnings.append(message.warning)
-            else:
-                yield lines.of(message)
+                continue
+            if runs and message.task_id != task:
+                yield lines.rest()
+                lines, task = Lines(tty), message.task_id
+            yield lines.of(message)
         yield lines.rest()
         return
     async with aclosing(lasting.lines(call.client, wanted)) as messages:

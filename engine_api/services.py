@@ -8,15 +8,18 @@ from aiohttp import web
 
 from engine_api import logs, structs
 from engine_api.call import Call, Route, answer, done
+from engine_api.containers.host_config import DEFAULT_NETWORK
 from pyswarm.clock import RandomIds
+from pyswarm.concurrency import both
 from pyswarm.names import random_name
 from pyswarm.objects import Service
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
 
 
 async def ls(call: Call) -> web.Response:
     """Without those that are containers to docker's users."""
-    found = [each for each in await call.client.services(call.filters()) if not each.spec.standalone]
+    listed, usual = await both(call.client.services(call.filters()), _usual(call))
+    found = [_seen(each, usual) for each in listed if not each.spec.standalone]
     if not call.flag("status"):
         return answer([structs.service(each) for each in found])
     counts = structs.counts_of(found, await call.client.tasks() if found else ())
@@ -24,8 +27,21 @@ async def ls(call: Call) -> web.Response:
 
 
 async def inspect(call: Call) -> web.Response:
-    service = await call.client.get(Service, call.part("id"))
-    return answer(structs.service(service, defaults=call.flag("insertDefaults")))
+    service, usual = await both(call.client.get(Service, call.part("id")), _usual(call))
+    return answer(structs.service(_seen(service, usual), defaults=call.flag("insertDefaults")))
+
+
+async def _usual(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
+    """What the managers give a service that names no network."""
+    found = await call.client.networks([("name", DEFAULT_NETWORK)])
+    return tuple(NetworkAttachmentSpec(target=each.id) for each in found if each.spec.name == DEFAULT_NETWORK)
+
+
+def _seen(service: Service, usual: tuple[NetworkAttachmentSpec, ...]) -> Service:
+    """Without the network that nobody has asked for: clients compare a spec with what they want."""
+    if service.spec.task.networks != usual:
+        return service
+    return replace(service, spec=replace(service.spec, task=replace(service.spec.task, networks=())))
 
 
 async def create(call: Call) -> web.Response:

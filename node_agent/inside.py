@@ -148,7 +148,9 @@ _KERNELS = ("dev", "proc", "sys")
 def write(path: str, source: BinaryIO, *, keep: bool) -> None:
     """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
     if not Path(path).is_dir():
-        raise Refused("NotFound", f"{path} is no directory of the container")
+        raise Refused(
+            "Invalid" if Path(path).exists() else "NotFound", f"{path} is no directory of the container"
+        )
     with tarfile.open(fileobj=source, mode="r|*", **_WIDE) as tar:
         for member in tar:
             if not keep:

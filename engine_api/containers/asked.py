@@ -62,11 +62,13 @@ def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
     exposed = {**shown["Config"]["ExposedPorts"], **(more["Config"].get("ExposedPorts") or {})}
     places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
     networks = {name: {**place, **more.get("Endpoints", {}).get(name, {})} for name, place in places.items()}
+    host = {**shown["HostConfig"], **more["HostConfig"]}
+    host["RestartPolicy"] = {**shown["HostConfig"]["RestartPolicy"], **host["RestartPolicy"]}
     return {
         **shown,
         "NetworkSettings": {**shown["NetworkSettings"], "Networks": networks},
         "Config": {**shown["Config"], **more["Config"], "ExposedPorts": exposed},
-        "HostConfig": {**shown["HostConfig"], **more["HostConfig"]},
+        "HostConfig": host,
     }
 
 

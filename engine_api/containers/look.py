@@ -187,7 +187,9 @@ async def show_logs(call: Call) -> web.StreamResponse:
         tasks=(task.id,) if task is not None and not alone else (),
     )
     if not request.follow or container.state not in LIVE:
-        return await logs.stream(call, replace(request, follow=False), tty=container.spec.container.tty)
+        return await logs.stream(
+            call, replace(request, follow=False), tty=container.spec.container.tty, runs=True
+        )
     terminal_ = container.spec.container.tty
     response = await begun(call, RAW if terminal_ else MULTIPLEXED)
     async with aclosing(followed(call.client, container, request)) as messages:

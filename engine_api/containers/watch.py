@@ -11,7 +11,7 @@ from engine_api import lasting
 from engine_api.containers.view import Container
 from pyswarm.api import EventMessage
 from pyswarm.client import Client
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
 
 PATIENCE = 10.0
@@ -24,6 +24,10 @@ _PLACE = re.compile(r"^mounts\[\d+\]: (?=invalid mount config)")
 
 class NotStarted(PyswarmError):
     """A container could not be started; the text is why, as clients show it."""
+
+
+class BadCommand(NotStarted, Invalid):
+    """Its program is not there, or cannot be run: the client's mistake."""
 
 
 def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[EventMessage]:
@@ -86,5 +90,6 @@ async def started(client: Client, service: Service, former: Task | None) -> Task
                 return task
             if terminal(status.state) or (status.state == TaskState.PENDING and status.err):
                 reason = _PLACE.sub("", status.err)
-                raise NotStarted(reason or f"the container ended before it was started: {status.message}")
+                kind = BadCommand if 'exec: "' in reason else NotStarted
+                raise kind(reason or f"the container ended before it was started: {status.message}")
     raise NotStarted("the container was removed before it was started")

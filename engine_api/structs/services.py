@@ -45,6 +45,7 @@ from pyswarm.references import tagged
 from pyswarm.specs import (
     EndpointSpec,
     PortConfig,
+    RestartPolicy,
     ServiceMode,
     ServiceSpec,
     TaskSpec,
@@ -216,7 +217,9 @@ def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
 def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
     """A ServiceSpec of the Engine API. `defaults` is its `insertDefaults`."""
     container = replace(spec.task.container, image=_image(spec))
-    task = task_spec(replace(spec.task, container=container), defaults=defaults)
+    task = task_spec(
+        replace(spec.task, container=container), defaults=defaults, restart="RestartPolicy" in _asked(spec)
+    )
     beside: dict[str, Any] = {}
     if "Networks" in _asked(spec) and "Networks" in task:
         beside = {"Networks": task["Networks"]}
@@ -271,6 +274,8 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
     policy = as_object(
         as_object(spec.get("TaskTemplate"), "TaskTemplate").get("RestartPolicy"), "RestartPolicy"
     )
+    if policy.get("Condition") and task.restart == RestartPolicy():
+        asked["RestartPolicy"] = "usual"
     if mode.kind.endswith("-job") and not policy.get("Condition"):
         # A job that says nothing of when to restart does so on failure: to have completed is its end.
         task = replace(task, restart=replace(task.restart, condition="on-failure"))

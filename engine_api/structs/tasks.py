@@ -167,8 +167,8 @@ def _read_requirements(value: object, base: ResourceRequirements, where: str) ->
     )
 
 
-def _restart(policy: RestartPolicy, defaults: bool) -> Struct | None:
-    if not defaults and policy == RestartPolicy():
+def _restart(policy: RestartPolicy, defaults: bool, said: bool) -> Struct | None:
+    if not (defaults or said) and policy == RestartPolicy():
         return None
     delay = nanos(5.0 if policy.delay is None else policy.delay)
     shown: dict[str, Any] = {"Condition": policy.condition}
@@ -276,8 +276,9 @@ def read_attachments(
     return tuple(found)
 
 
-def task_spec(spec: TaskSpec, *, defaults: bool = False) -> Struct:
-    """A TaskSpec of the Engine API. `defaults` fills in what the user did not say."""
+def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) -> Struct:
+    """A TaskSpec of the Engine API. `defaults` fills in what the user did not say.
+    With `restart` the usual restart policy is shown, too."""
     container = container_spec(spec.container)
     if defaults:
         container = _with_defaults(container)
@@ -287,7 +288,7 @@ def task_spec(spec: TaskSpec, *, defaults: bool = False) -> Struct:
         {
             "ContainerSpec": container,
             "Resources": _requirements(spec.resources, defaults),
-            "RestartPolicy": _restart(spec.restart, defaults),
+            "RestartPolicy": _restart(spec.restart, defaults, restart),
             "Placement": _placement(spec.placement, defaults),
             "Networks": [_attachment(wish) for wish in attachments(spec)],
             "LogDriver": driver_json(spec.log_driver),

@@ -27,7 +27,7 @@ from pyswarm.references import insecure, parse
 
 _DOCKERFILES = ("Containerfile", "Dockerfile")
 OF_CONTAINER = "made of container "
-"""In the history of an image, before the id of the container that it was made of."""
+"""In the history of an image, before the id of the container that it was made of, and that of its image."""
 _ENDED = re.compile(r"subprocess exited with status \d+")
 """What buildah says of a failed step on the step's own standard error; the error that is raised says it, too."""
 
@@ -156,7 +156,9 @@ class Builder:
         async def fill(container: str) -> None:
             await asyncio.to_thread(_copy_layer, made, self._store.written(container))
 
-        return await self._filled(image_id, fill, made, f"{OF_CONTAINER}{made.container}; ")
+        return await self._filled(
+            image_id, fill, made, f"{OF_CONTAINER}{made.container}; on sha256:{image_id}; "
+        )
 
     async def take(self, files: Path, made: Said) -> str:
         """Make an image of a root file system's archive (`docker import`); returns its id."""

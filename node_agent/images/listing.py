@@ -78,7 +78,7 @@ class Listing:
             "Os": raw.get("os", ""),
             "Size": self._library.store.sizes().get(image.id, 0),
             "Config": raw.get("config") or {},
-            "Container": made_of(raw),
+            **made_of(raw),
             "ContainerConfig": raw.get("container_config") or {},
             "RootFS": {
                 "Type": "layers",
@@ -112,11 +112,12 @@ class Listing:
         return shown
 
 
-def made_of(raw: Mapping[str, Any]) -> str:
-    """The container that an image was made of by hand; "" for others."""
+def made_of(raw: Mapping[str, Any]) -> Mapping[str, str]:
+    """The container that an image was made of by hand, and that one's image; "" for others."""
     comment = str((raw.get("history") or [{}])[-1].get("comment") or "")
-    found = re.search(rf"{OF_CONTAINER}(\w+);", comment)
-    return found[1] if found is not None else ""
+    found = re.search(rf"{OF_CONTAINER}(\w+);(?: on (\S+);)?", comment)
+    container, parent = found.groups("") if found is not None else ("", "")
+    return {"Container": container, "Parent": parent}
 
 
 def _repo_digests(digests: Mapping[str, str]) -> tuple[str, ...]:

@@ -27,8 +27,11 @@ DAYS: Mapping[str, tuple[str, Sequence[str]]] = {
     "testcontainers_node": ("node", ("node", "testcontainers_node.mjs")),
     "testcontainers_python": ("python", (sys.executable, "testcontainers_python.py")),
     "ansible": ("python", (sys.executable, "ansible_plays.py")),
+    "ansible_short": ("python", (sys.executable, "ansible_plays.py", "short")),
 }
 """What plays each day, and what it wants installed (`install.sh`)."""
+LONG = ("ansible",)
+"""Minutes of the client's own time: for `make compare-clients` alone."""
 RYUK = ("testcontainers/ryuk:0.8.1", "testcontainers/ryuk:0.11.0")
 """The reapers that Testcontainers for Python and for node ask for."""
 MASKS: Sequence[tuple[str, str]] = (
@@ -72,7 +75,7 @@ def play(day: str, engine: Engine, directory: Path, *, seconds: float = 280) -> 
     program, *arguments = command
     (directory / "work").mkdir()
     done = subprocess.run(
-        [*engine.inside, program, HERE / "days" / arguments[0]],
+        [*engine.inside, program, HERE / "days" / arguments[0], *arguments[1:]],
         cwd=directory / "work",
         env=environment(engine, directory),
         stdin=subprocess.DEVNULL,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.clients.play import DAYS, Engine, expected, play
+from tests.clients.play import DAYS, LONG, Engine, expected, play
 from tests.e2e.cluster import Cluster
 
 pytestmark = pytest.mark.e2e
@@ -23,7 +23,7 @@ def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
     cluster.leave()
 
 
-@pytest.mark.parametrize("day", [day for day in DAYS if expected(day).exists()])
+@pytest.mark.parametrize("day", [day for day in DAYS if day not in LONG])
 def test_a_day_with(day: str, engine: Engine, tmp_path: Path) -> None:
     found, wanted = play(day, engine, tmp_path / "day"), expected(day).read_text()
     assert found == wanted, "\n".join(

@@ -172,6 +172,11 @@ def test_what_goes_in_comes_back(kind: str) -> None:
     check()
 
 
+def test_the_usual_restart_policy_comes_back():
+    body = {"TaskTemplate": {"RestartPolicy": {"Condition": "any"}}}
+    assert not list(lost(body, KINDS["ServiceSpec"](body)))
+
+
 @pytest.mark.parametrize(("kind", "body", "named"), REFUSED)
 def test_what_pyswarm_has_not_is_refused_by_name(kind: str, body: Any, named: str) -> None:
     with pytest.raises(Invalid) as caught:

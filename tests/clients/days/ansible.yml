@@ -1,6 +1,6 @@
 # A day with Ansible's community.docker: what a host is to have is written down, and played again and again.
 # Wants docker_host, port (free), folder (an empty one) and the image busybox in the engine. Played twice, the second time
-# nothing may change; `stage` tells which tasks: have, look, away.
+# nothing may change; tags tell which tasks: have (a few of them: short), look, away.
 - hosts: localhost
   gather_facts: false
   module_defaults:
@@ -31,13 +31,16 @@
         - name: image's other name
           community.docker.docker_image_tag: {name: "ansible-site:1", repository: ["ansible-site:stable"]}
         - name: network
+          tags: short
           community.docker.docker_network:
             name: ansible-net
             labels: {day: ansible}
             ipam_config: [{subnet: 10.78.0.0/24, gateway: 10.78.0.1}]
         - name: volume
+          tags: short
           community.docker.docker_volume: {name: ansible-data, labels: {day: ansible}}
         - name: plain container
+          tags: short
           community.docker.docker_container: {name: ansible-plain, image: busybox, command: sleep 1000, stop_timeout: 1}
         - name: container with everything
           community.docker.docker_container:
@@ -78,12 +81,16 @@
         - name: stopped container
           community.docker.docker_container: {name: ansible-stopped, image: busybox, command: sleep 5, state: present}
         - name: secret
+          tags: short
           community.docker.docker_secret: {name: ansible-secret, data: word, labels: {day: ansible}}
         - name: config
+          tags: short
           community.docker.docker_config: {name: ansible-config, data: text, labels: {day: ansible}}
         - name: overlay
+          tags: short
           community.docker.docker_network: {name: ansible-overlay, driver: overlay, attachable: true}
         - name: service
+          tags: short
           community.docker.docker_swarm_service:
             name: ansible-service
             image: busybox

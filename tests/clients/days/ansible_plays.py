@@ -57,7 +57,7 @@ def play(what: str, tags: str, *more: str) -> None:
     ):
         if re.search(r"^changed:", said, re.M):
             changed.append(name)
-            if what != "first" and tags == "have":
+            if what != "first" and tags != "look":
                 print(said)
         if re.search(r"^(fatal|failed):", said, re.M):
             failed.append(f"{name}: {said.strip()[:1500]}")
@@ -66,7 +66,10 @@ def play(what: str, tags: str, *more: str) -> None:
         print(f"  failed: {each}")
 
 
-if __name__ == "__main__":
+if __name__ == "__main__" and sys.argv[1:] == ["short"]:
+    play("first", "short")
+    play("again", "short")
+elif __name__ == "__main__":
     play("first", "have")
     play("again", "have")
     play("looking", "look")

@@ -1,0 +1,314 @@
+"""A day with docker-py: a program that keeps containers, networks, volumes, images and services by the library.
+
+Wants DOCKER_HOST and the image `busybox` in the engine, which is a swarm's manager; prints what was answered.
+"""
+
+import io
+import json
+import tarfile
+import time
+from pathlib import Path
+
+import docker
+from docker import types
+from docker.errors import APIError, BuildError, ContainerError
+
+client = docker.from_env(timeout=120)
+api = client.api
+IDLE = ["sleep", "600"]
+
+
+def say(what, *values):
+    print(f"{what}:", *(json.dumps(value, sort_keys=True, default=repr) for value in values))
+
+
+def refused(what, call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+        say(what, "done")
+    except APIError as error:
+        say(what, type(error).__name__, error.status_code)
+
+
+def fails(what, call, *arguments, **options):
+    """Where the reference names no status, and dockerd's is what SwarmKit or libnetwork happen to say."""
+    try:
+        call(*arguments, **options)
+        say(what, "done")
+    except APIError:
+        say(what, "refused")
+
+
+def of(struct, names):
+    """Go's nil, and what is empty, are the same to clients."""
+    return {name: None if struct.get(name) in ([], {}) else struct.get(name) for name in names.split()}
+
+
+def until(condition):
+    for _ in range(1200):
+        if found := condition():
+            return found
+        time.sleep(0.05)
+    raise TimeoutError
+
+
+def archive(files):
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w") as tar:
+        for name, content in files.items():
+            info = tarfile.TarInfo(name)
+            info.size = len(content)
+            tar.addfile(info, io.BytesIO(content))
+    return data.getvalue()
+
+
+def idle(**options):
+    return client.containers.run("busybox", IDLE, detach=True, **options)
+
+
+def one_offs():
+    run = client.containers.run
+    say("output", run("busybox", "echo hello", remove=True))
+    say("streamed", b"".join(run("busybox", ["sh", "-c", "echo a; echo b"], stream=True)))
+    say("groups", run("busybox", "id -G", user="5:6", group_add=[1000, "1001"]))
+    say("no network", run("busybox", "grep -c : /proc/net/dev", network_disabled=True))
+    say("no log", run("busybox", "echo hello", log_config={"type": "none"}))
+    try:
+        run("busybox", ["sh", "-c", "echo why >&2; exit 3"])
+    except ContainerError as error:
+        say("failed", error.exit_status, error.stderr)
+    refused("no such program", run, "busybox", "nosuch")
+    refused("no such user", run, "busybox", "true", user="nosuch")
+    refused("no such image", client.containers.create, "nosuch", "true")
+    fails("no such network", run, "busybox", "true", network="nosuch")
+    refused("no such log driver", client.containers.create, "busybox", "true", log_config={"type": "x"})
+    refused("a bad name", client.containers.create, "busybox", "true", name="a b")
+    refused("too little memory", client.containers.create, "busybox", "true", mem_limit=100)
+
+
+def settings():
+    for names, options in {
+        "Memory MemoryReservation": {"mem_limit": "64m", "mem_reservation": "32m"},
+        "MemorySwappiness OomScoreAdj": {"mem_swappiness": 40, "oom_score_adj": 100},
+        "CpuShares CpusetCpus CpuQuota CpuPeriod": {
+            "cpu_shares": 512,
+            "cpuset_cpus": "0",
+            "cpu_quota": 50000,
+        },
+        "CapAdd CapDrop": {"cap_add": ["net_admin"], "cap_drop": ["ALL"]},
+        "Devices DeviceCgroupRules": {
+            "devices": ["/dev/null:/dev/n:r"],
+            "device_cgroup_rules": ["c 7:1 rwm"],
+        },
+        "Dns DnsSearch DnsOptions ExtraHosts": {"dns_search": ["a.test"], "extra_hosts": {"db": "127.0.0.9"}},
+        "PidMode IpcMode UTSMode UsernsMode": {
+            "pid_mode": "host",
+            "ipc_mode": "shareable",
+            "uts_mode": "host",
+        },
+        "NetworkMode CgroupnsMode Runtime": {
+            "network_mode": "host",
+            "cgroupns": "private",
+            "runtime": "runc",
+        },
+        "RestartPolicy Init ShmSize": {"restart_policy": {"Name": "on-failure", "MaximumRetryCount": 2}},
+        "LogConfig": {"log_config": {"type": "", "config": {}}},
+        "PortBindings PublishAllPorts": {"ports": {"80/tcp": [("127.0.0.1",), None], "53/udp": None}},
+        "Tmpfs": {"tmpfs": {"/u": ""}},
+    }.items():
+        say("asked", of(client.containers.create("busybox", "true", **options).attrs["HostConfig"], names))
+    made = client.containers.create("busybox", "a b", entrypoint="echo", labels=["x"], domainname="d.test")
+    say("config", of(made.attrs["Config"], "Cmd Entrypoint Labels Domainname AttachStdout Volumes User"))
+    say("created", of(made.attrs, "Path Args RestartCount Mounts Platform ExecIDs"), made.attrs["State"])
+
+
+def a_life():
+    one = idle(name="one", labels={"day": "py"}, ports={"80/tcp": ("127.0.0.1",)})
+    refused("the same name", idle, name="one")
+    listed = api.containers(filters={"label": "day=py"}, size=True)[0]
+    say("listed", of(listed, "Names Image Command State Labels"), "SizeRootFs" in listed)
+    say("port", [each["HostIp"] for each in api.port("one", 80)])
+    say("top", one.top()["Titles"], one.top(ps_args="waux")["Titles"], one.top()["Processes"][0][-1])
+    say(
+        "figures",
+        sorted({"cpu_stats", "memory_stats", "networks", "blkio_stats"} & set(one.stats(stream=False))),
+    )
+    say(
+        "exec",
+        one.exec_run(["sh", "-c", "echo $A; pwd >&2"], environment={"A": "1"}, workdir="/bin", demux=True),
+    )
+    say("exec on a terminal", one.exec_run("echo hi", tty=True, demux=True))
+    say("exec of nothing", one.exec_run("nosuch").exit_code)
+    waiting = api.exec_create("one", "true", user="7")
+    say("exec before its start", of(api.exec_inspect(waiting), "Running ExitCode ProcessConfig"))
+    one.put_archive("/bin", archive({"given/file": b"text"}))
+    say("file", of(one.get_archive("/bin/given/file")[1], "name size mode linkTarget"))
+    say("changes", sorted((each["Path"], each["Kind"]) for each in one.diff()))
+    refused("no such file", one.get_archive, "/nosuch")
+    refused("into a file", one.put_archive, "/bin/given/file", archive({"x": b""}))
+    refused("removed while it runs", one.remove)
+    refused("no such signal", one.kill, "NOSUCH")
+    one.pause()
+    refused("paused twice", one.pause)
+    refused("exec while paused", one.exec_run, "true")
+    refused("started while paused", one.start)
+    one.unpause()
+    one.rename("two")
+    one.update(mem_limit="64m", memswap_limit="128m", restart_policy={"Name": "always"})
+    one.restart(timeout=0)
+    one.reload()
+    say("changed", one.name, one.status, of(one.attrs["HostConfig"], "Memory MemorySwap RestartPolicy"))
+    one.kill()
+    say("killed", one.wait()["StatusCode"], api.inspect_container("two")["State"]["Status"])
+    for call in (one.kill, one.stop, one.top, one.pause):
+        refused(f"{call.__name__} of what has ended", call)
+    say("pruned", client.containers.prune({"label": "day=py"})["ContainersDeleted"] == [one.id])
+
+
+def logs():
+    one = client.containers.run("busybox", ["sh", "-c", "echo a; echo b; printf c"], detach=True)
+    one.wait()
+    say("logs", one.logs(), one.logs(tail=1), one.logs(tail=0), one.logs(until=1), one.logs(stdout=False))
+    refused("no stream", one.logs, stdout=False, stderr=False)
+    one.start()
+    one.wait()
+    say("of two runs", one.logs())
+    check = {"test": "echo bad; false", "interval": 10**8, "retries": 2}
+    sick = idle(healthcheck=check)
+    until(lambda: sick.reload() or sick.health == "unhealthy")
+    say("health", sick.status, of(sick.attrs["State"]["Health"]["Log"][-1], "ExitCode Output"))
+
+
+def networks():
+    pool = types.IPAMPool("10.79.0.0/16", "10.79.5.0/24", "10.79.5.254", {"a": "10.79.1.5"})
+    own = client.networks.create("own", ipam=types.IPAMConfig(pool_configs=[pool]), labels={"day": "py"})
+    say(
+        "network", of(own.attrs, "Driver Scope IPAM Internal Attachable Ingress Labels Containers EnableIPv6")
+    )
+    refused("the same name", client.networks.create, "own")
+    fails("one of docker's names", client.networks.create, "host")
+    refused("one of docker's removed", api.remove_network, "bridge")
+    say(
+        "docker's",
+        sorted(each.name for each in client.networks.list(filters={"type": "builtin", "scope": "local"})),
+    )
+    one = idle(name="member")
+    own.connect(one, aliases=["other"], ipv4_address="10.79.0.9", driver_opt={"a": "b"})
+    refused("connected twice", own.connect, one)
+    ends = api.inspect_container("member")["NetworkSettings"]["Networks"]
+    say("ends", sorted(ends), of(ends["own"], "IPAddress IPPrefixLen Gateway IPAMConfig DriverOpts Aliases"))
+    say(
+        "members",
+        [of(each, "Name IPv4Address") for each in api.inspect_network("own")["Containers"].values()],
+    )
+    refused("removed while in use", own.remove)
+    own.disconnect(one)
+    fails("disconnected twice", own.disconnect, one)
+    say("pruned", client.networks.prune({"label": "day=py"}))
+
+
+def volumes():
+    data = client.volumes.create("data", labels={"day": "py"})
+    say(
+        "volume",
+        of(data.attrs, "Name Driver Scope Labels Options"),
+        client.volumes.create("data").attrs["Labels"],
+    )
+    Path("folder").mkdir()
+    one = idle(volumes=["data:/data", f"{Path.cwd()}/folder:/in:ro"], name="holder")
+    mounts = sorted(one.attrs["Mounts"], key=lambda each: each["Destination"])
+    say("mounts", [of(each, "Type Name Destination Mode RW Propagation") for each in mounts])
+    one.exec_run("touch /data/written")
+    say("of another", client.containers.run("busybox", "ls /data", volumes_from=["holder:ro"], remove=True))
+    refused("removed while in use", data.remove, force=True)
+    say("dangling", [each.name for each in client.volumes.list(filters={"dangling": True, "name": "data"})])
+    one.remove(force=True, v=True)
+    say("pruned", client.volumes.prune({"label": "day=py", "all": True})["VolumesDeleted"])
+    refused("removed twice", data.remove)
+    refused("removed twice by force", data.remove, force=True)
+
+
+def images():
+    def build(text, **options):
+        return client.images.build(fileobj=io.BytesIO(text.encode()), rm=True, forcerm=True, **options)
+
+    text = "FROM busybox\nARG A\nENV B=$A\nRUN touch /made\n"
+    made, _ = build(text, tag="py:1", buildargs={"A": "1"}, labels={"day": "py"})
+    say("image", made.tags, made.labels, "B=1" in made.attrs["Config"]["Env"], made.history()[0]["Tags"])
+    again, lines = build(text, buildargs={"A": "1"}, labels={"day": "py"})
+    say("again", again.id == made.id, any("Using cache" in line.get("stream", "") for line in lines))
+    try:
+        build("FROM busybox\nRUN exit 4\n")
+    except BuildError as error:
+        say("failed", error.msg)
+    made.tag("py", "2")
+    refused("a bad name", made.tag, "UPPER")
+    refused("removed by id with two names", api.remove_image, made.id)
+    say("untagged", api.remove_image("py:2"))
+    saved = b"".join(made.save(named=True))
+    api.remove_image("py:1")
+    say("loaded", [(each.tags, each.id == made.id) for each in client.images.load(saved)])
+    one = client.containers.create("py:1", "true")
+    refused("removed while in use", api.remove_image, "py:1")
+    kept = one.commit("py", "3", message="why", author="who", changes="USER 5", conf={"Cmd": ["echo"]})
+    say("committed", of(kept.attrs, "Author Comment"), of(kept.attrs["Config"], "User Cmd"))
+    say("its parent", kept.attrs["Parent"] == made.id)
+    api.import_image_from_data(archive({"x": b"1"}), "py", "4", changes=['CMD ["x"]'])
+    say("imported", api.inspect_image("py:4")["Config"]["Cmd"])
+    say("listed", sorted(tag for each in client.images.list("py") for tag in each.tags))
+    one.remove()
+    for tag in "431":
+        api.remove_image(f"py:{tag}")
+
+
+def services():
+    secret = client.secrets.create(name="word", data="magic", labels={"day": "py"})
+    config = client.configs.create(name="text", data="{{.Service.Name}}", templating={"name": "golang"})
+    say("specs", api.inspect_secret("word")["Spec"], api.inspect_config("text")["Spec"])
+    refused("the same name", client.secrets.create, name="word", data="x")
+    one = client.services.create(
+        "busybox",
+        ["sh", "-c", "echo $(cat /run/secrets/word /text); exec sleep 600"],
+        name="py",
+        secrets=[types.SecretReference(secret.id, "word")],
+        configs=[types.ConfigReference(config.id, "text")],
+        hosts={"db": "127.0.0.9"},
+        resources=types.Resources(mem_limit=64 << 20),
+        update_config=types.UpdateConfig(2, order="start-first"),
+        restart_policy=types.RestartPolicy("any", delay=5),
+        preferences=[("spread", "node.labels.rack")],
+        stop_grace_period=1,
+    )
+    spec = api.inspect_service("py")["Spec"]
+    say("container", of(spec["TaskTemplate"].pop("ContainerSpec"), "Command Configs Hosts Image Secrets"))
+    say("task", spec["TaskTemplate"])
+    say("service", of(spec, "Labels Mode UpdateConfig RollbackConfig"))
+    say(
+        "defaults", of(api.inspect_service("py", insert_defaults=True)["Spec"], "UpdateConfig RollbackConfig")
+    )
+    say("log", until(lambda: b"".join(one.logs(stdout=True))))
+    fails("a secret in use", secret.remove)
+    refused("the same name", client.services.create, "busybox", name="py")
+    fails("an old version", api.update_service, "py", 1, labels={"a": "b"}, fetch_current_spec=True)
+    one.reload()
+    fails("another name", one.update, name="other")
+    fails("another mode", one.update, mode=types.ServiceMode("global"))
+    one.scale(2)
+    until(lambda: [each["Status"]["State"] for each in one.tasks()].count("running") == 2)
+    say("status", api.services(filters={"name": "py"}, status=True)[0]["ServiceStatus"]["DesiredTasks"])
+    say("slots", sorted({each["Slot"] for each in one.tasks()}))
+    for each in (one, secret, config):
+        each.remove()
+    until(lambda: not api.containers(all=True, filters={"name": "py."}))
+    (node,) = client.nodes.list()
+    fails("the last manager demoted", node.update, {"Role": "worker", "Availability": "active"})
+    fails("the last manager removed", node.remove, force=True)
+    refused("a second swarm", client.swarm.init)
+
+
+if __name__ == "__main__":
+    for part in (one_offs, settings, a_life, logs, networks, volumes, images, services):
+        print(f"\n## {part.__name__}")
+        part()
+        for container in api.containers(all=True):
+            api.remove_container(container, force=True, v=True)
