@@ -123,3 +123,43 @@ def test_images_as_files(shared: Cluster, tmp_path: Path) -> None:
     assert shared.cli("load", "-i", file) == "Loaded image: copy:1\nLoaded image: busybox:latest\n"
     assert "COPY" in shared.cli("history", "--no-trunc", "copy:1")
     assert shared.cli("rmi", "copy:1") == "Untagged: copy:1\n"
+
+
+BUILT = """
+services:
+  app:
+    build:
+      context: app
+      additional_contexts: {base: "service:base", beside: beside}
+      secrets: [bytes]
+      ssh: [default=key]
+    network_mode: none
+  base:
+    build: {context: app, dockerfile_inline: "FROM busybox\\nWORKDIR /app"}
+    profiles: [never]
+secrets: {bytes: {file: bytes}}
+"""
+
+
+def test_a_build_gets_what_its_file_names_and_is_done_again_when_that_changes(shared, tmp_path):
+    for folder in ("app", "beside"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "compose.yml").write_text(BUILT)
+    (tmp_path / "bytes").write_bytes(b"\r\n\xff")
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "key"], check=True)
+    (tmp_path / "app" / "Dockerfile").write_text(
+        "FROM base\nRUN --mount=from=beside,target=b --mount=type=secret,id=bytes --mount=type=ssh,required \\\n"
+        " cat /app/b/word > /out && od -An -tx1 /run/secrets/bytes >> /out\n"
+    )
+
+    def compose(*arguments):
+        return shared.cli("compose", "-p", "made", *arguments, cwd=tmp_path)
+
+    def built(word):
+        (tmp_path / "beside" / "word").write_text(word)
+        compose("build")
+        return shared.cli("image", "inspect", "--format", "{{.Id}}", "made-app")
+
+    assert built("one") == built("one") != built("two")
+    assert compose("run", "--rm", "-T", "app", "cat", "/out") == "two 0d 0a ff\n"
+    compose("down")

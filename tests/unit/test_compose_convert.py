@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from compose.builds import in_order
 from compose.convert import StackSpecs, convert_stack
 from compose.errors import ComposeErrors
 from compose.load import load_project
@@ -669,3 +670,26 @@ def test_a_volume_that_outlives_its_node(stack: Convert) -> None:
 def test_what_is_said_of_copies_and_backups_is_checked(stack: Convert, said: str, words: str) -> None:
     with pytest.raises(ComposeErrors, match=words):
         stack(KEPT.format(said))
+
+
+def test_a_service_is_built_after_those_that_it_is_built_on(stack, tmp_path):
+    specs = stack(
+        "services:\n  app: {build: {context: ., additional_contexts: {b: 'service:base'}, ssh: [default, k=key]}}\n"
+        "  base: {build: ., profiles: [never]}\n"
+    )
+    base, app = in_order(specs.builds)
+    assert (base.image, app.additional_contexts) == (
+        "shop-base:latest",
+        {"b": "docker-image://shop-base:latest"},
+    )
+    assert app.ssh == ("default", f"k={tmp_path}/key")
+
+
+@pytest.mark.parametrize(
+    "other", ["{image: x}", "{build: {context: ., additional_contexts: {c: 'service:a'}}}"]
+)
+def test_a_base_that_cannot_be_built_first(stack, other):
+    with pytest.raises(ComposeErrors, match=r'compose.yml:\d+:\d+: .*has no "build" that can be done before'):
+        stack(
+            f"services:\n  a: {{build: {{context: ., additional_contexts: {{c: 'service:b'}}}}}}\n  b: {other}\n"
+        )

@@ -7,7 +7,7 @@ import shlex
 
 import pytest
 
-from node_agent.images.dockerfile import CONTEXT, ignore_file, written
+from node_agent.images.dockerfile import CONTEXT, Contents, Settings, ignore_file, written
 from pyswarm.dockerfiles import ignored
 from pyswarm.errors import Invalid
 
@@ -107,3 +107,29 @@ def test_a_document_without_an_end() -> None:
 def test_what_a_context_is_without() -> None:
     text = "# a comment\n #file \n  a b  \n\n! a b/c\n!\n/x/\n./y\n."
     assert ignore_file(ignored(text)).splitlines() == ["\\#file", "a b", "!a b/c", "x", "y"]
+
+
+@pytest.mark.parametrize(
+    ("before", "target", "asked"),
+    [
+        ("FROM a\nWORKDIR /app\nWORKDIR sub", "/app/sub/x", False),
+        ("FROM a AS b\nENV D=/d\nWORKDIR $D\nENV D=/e\nFROM b", "/d/x", False),
+        ("FROM a\nWORKDIR sub", "/base/sub/x", True),
+        ("ARG I=a\nFROM $I\nWORKDIR ${GOPATH}/src", "/go/src/x", True),
+        ("FROM scratch", "/x", False),
+    ],
+)
+def test_a_target_is_from_the_working_directory(before, target, asked):
+    text = f"{before}\nRUN --mount=type=cache,dst=x true\n"
+    assert set(written(text, {}).questions) == ({Settings("a")} if asked else set())
+    made = written(text, {}, answers={Settings("a"): ("/base", "GOPATH=/go")})
+    assert made.text.endswith(f"RUN --mount=type=cache,target={target} true\n")
+
+
+def test_nothing_is_asked_for_stages_that_are_not_built():
+    text = (
+        "FROM a AS tools\nRUN --mount=source=t,target=/t x\nFROM a AS test\nRUN --mount=source=u,target=/u x\n"
+        "FROM a\nRUN --mount=from=tools,target=/v x\n"
+    )
+    assert written(text, {}).questions == [Contents("", "t"), Contents("tools", stage=True)]
+    assert written(text, {}, "test").questions == [Contents("", "u")]

@@ -145,9 +145,14 @@ class Stages:
         bare = re.sub(r"""(?<!\\)["']""", "", word)
         if word.startswith("'"):
             return lambda: bare
-        # Once for each stage, so that each that needs an answer asks for it.
         known = self._known()
-        within = cache(lambda stage: self._filled(bare, known))
+
+        @cache
+        def within(stage: str) -> str:
+            """Once for each stage, so that each that needs an answer asks for it."""
+            del stage
+            return self._filled(bare, known)
+
         return lambda: within(self._now.name)
 
     def put_in(self, text: str) -> str:
@@ -161,8 +166,8 @@ class Stages:
         return (self.ask(Settings(self._now.image)) if self._now.image != "scratch" else ()) or ("",)
 
     def _inherited(self, name: str) -> str:
-        found = dict(each.partition("=")[::2] for each in self._settings()[1:])
-        return {"PATH": _PATH, **found}.get(name, "")
+        pairs = (each.partition("=") for each in (f"PATH={_PATH}", *self._settings()[1:]))
+        return {key: value for key, _, value in pairs}.get(name, "")
 
     def _filled(self, text: str, known: Mapping[str, Value]) -> str:
         def value(found: re.Match[str]) -> str:
