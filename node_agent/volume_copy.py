@@ -43,9 +43,10 @@ Still = Callable[[], AbstractAsyncContextManager[None]]
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
 _FIND = r"""find "$1" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0'"""
-_LIST = f"""
-{_FIND} | {_SORT} > "$2"
+_LIST = rf"""
+{_FIND} -fprintf "$3" './%P\0' | {_SORT} > "$2"
 """
+"""The first pass, too, sends what is listed and no more: no list would tell that another file is gone."""
 _CHANGES = rf"""
 data=$1 notes=$2 new="$2/$3.list" old="$2/$4.list"
 find "$data" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0' \
@@ -55,7 +56,7 @@ comm -z -23 "$old" "$new" | kinds > "$notes/former"
 comm -z -13 "$old" "$new" | kinds > "$notes/present"
 comm -z -23 "$notes/former" "$notes/present" | sed -z 's/..$//' > "$notes/gone"
 {{ sed -z 's/..$//' "$notes/present"; cat "$notes/touched"; }} |
-    sed -zE 'p; s/(^|\/)[^/]*$//' | {_SORT} --unique | sed -z 's/^$/./' > "$notes/names"
+    sed -zE 'p; s/(^|\/)[^/]*$//' | {_SORT} --unique | sed -z 's/^$/./' > "$notes/$3.names"
 rm "$notes/former" "$notes/present" "$notes/touched"
 """
 """With each name comes the directory that it is in, whose times would not be right otherwise; parents first."""
@@ -97,8 +98,8 @@ class Pass:
     """The volume, what was put aside of it, or an archive of that."""
     gone: Path | None = None
     """A file of the names that are not there any more, each ended by a zero byte; None for a whole pass."""
-    names: Path | None = None
-    """The same of those that are sent; None for all."""
+    names: Path
+    """The same of those that are sent."""
     began: int | None = None
     """What has changed since this nanosecond is sent again by the next pass. None when nobody writes to the source."""
 
@@ -180,15 +181,15 @@ class VolumeSender:
         return True
 
     async def _different(self, number: str, since: str, began: int | None) -> Pass:
+        gone, names = self._notes / "gone", self._notes / f"{number}.names"
         if not since:
-            await shell(_LIST, self._data, self.list_of(number))
-            return Pass(source=self._data, began=began)
+            await shell(_LIST, self._data, self.list_of(number), names)
+            return Pass(source=self._data, names=names, began=began)
         await shell(_CHANGES, self._data, self._notes, number, since)
-        gone, names = self._notes / "gone", self._notes / "names"
         return Pass(source=self._data, gone=gone, names=names, began=began)
 
     def _drop(self, number: str) -> None:
-        for name in (f"{number}.start", f"{number}.list"):
+        for name in (f"{number}.start", f"{number}.list", f"{number}.names"):
             (self._notes / name).unlink(missing_ok=True)
 
     def _tidy(self) -> None:
@@ -234,10 +235,9 @@ class VolumeSender:
     ) -> AsyncGenerator[asyncio.subprocess.Process]:
         """tar, to its end. Files that change meanwhile are no failure; those that cannot be read are."""
         chosen = ("--no-recursion", "--null", "--verbatim-files-from", "--files-from=-")
-        with (made.names or Path(os.devnull)).open("rb") as names:
-            what = chosen if made.names is not None else (".",)
+        with made.names.open("rb") as names:
             async with (
-                jailed(made.source, self._notes, *_CREATE, *what, stdin=names, stdout=to) as tar,
+                jailed(made.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to) as tar,
                 beside(ended(tar, (0, 1), partial(_unread, made))) as (end,),
             ):
                 yield tar

@@ -132,6 +132,22 @@ async def test_a_copy_of_a_moment(tmp_path: Path) -> None:
     assert not (tmp_path / "sent" / "still.tar").exists()
 
 
+async def test_a_file_that_is_there_between_two_lists_alone_does_not_stay_in_the_copy(tmp_path):
+    here, there = tmp_path / "here", tmp_path / "there"
+    here.mkdir()
+    sender, receiver = VolumeSender(here, tmp_path / "sent"), VolumeReceiver(there, tmp_path / "receiving")
+    with (tmp_path / "archive").open("w+b", buffering=0) as archive:
+        async with sender.making("1") as made:
+            (here / "journal").touch()
+            await sender.write(made, archive)
+        (here / "journal").unlink()
+        archive.seek(0)
+        await receiver.prepare(whole=True)
+        await receiver.extract(archive)
+    await receiver.receive(sender.send("2", "1"), whole=False)
+    assert _seen(there) == _seen(here)
+
+
 async def test_what_changes_under_the_copy_comes_with_the_next_pass(tmp_path: Path) -> None:
     """A file that shrinks while it is read, and others that come and go."""
     here, there, over = tmp_path / "here", tmp_path / "there", threading.Event()
