@@ -85,8 +85,8 @@ async def events(
     template = parsed("{{json .}}" if format == "json" else format) if format else None
     now = app.now()
     first, last = moment(since, now), moment(until, now)
-    coming = client.events(values.filters(filters), after=1 if first else 0)
-    async with aclosing(ending(coming, last, app.now, past=bool(first))) as told:
+    coming = client.events(values.filters(filters), after=1 if first else 0, marked=True)
+    async with aclosing(ending(coming, last, app.now, past=bool(first), marked=True)) as told:
         async for event in told:
             if first <= event.time <= (last or event.time):
                 click.echo(executed(template, struct(event)) if template else line(event))

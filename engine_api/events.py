@@ -77,10 +77,12 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
     while True:
         # What exists tells what an update has changed; of the past that is not known.
         source = call.client.events(
-            after=1 if since and not memory.cut else 0, snapshot=not since or memory.cut
+            after=1 if since and not memory.cut else 0, snapshot=not since or memory.cut, marked=True
         )
         try:
-            async with aclosing(ending(source, until, call.backend.clock.now, past=bool(since))) as changes:
+            async with aclosing(
+                ending(source, until, call.backend.clock.now, past=bool(since), marked=True)
+            ) as changes:
                 async for event in changes:
                     trouble.over()
                     if event.action == "synced" and not memory.begun:

@@ -323,11 +323,13 @@ class EventsRequest(Message):
     """For who looks at thousands: tasks without the `spec` and the labels that their service has now, configs without
     their content, and what exists by the thousand (`EventMessage.found`). Managers of earlier releases send all, one
     by one."""
+    marked: bool = False
+    """An event `replayed` follows those of the past. Managers of earlier releases send none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventMessage(Message):
-    action: Literal["create", "update", "remove", "exists", "synced"]
+    action: Literal["create", "update", "remove", "exists", "synced", "replayed"]
     time: float = 0.0
     revision: int = 0
     kind: str = ""

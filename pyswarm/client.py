@@ -362,10 +362,11 @@ class Client:
         after: int = 0,
         snapshot: bool = False,
         brief: bool = False,
+        marked: bool = False,
     ) -> AsyncIterator[EventMessage]:
         """Changes as they are committed; with `snapshot` first all that exists, then `synced`. See EventsRequest."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
-        request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief)
+        request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief, marked=marked)
         return self._stub.stream("Control.Events", request)
 
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:
@@ -397,21 +398,35 @@ QUIET = 1.0
 """Seconds without an event after which those of the past count as told."""
 
 
+REPLAY = 10.0
+"""The same where their end is marked, for a manager that does not know of marks."""
+
+
 async def ending(
-    events: AsyncIterator[EventMessage], end: float, now: Callable[[], float], *, past: bool
+    events: AsyncIterator[EventMessage],
+    end: float,
+    now: Callable[[], float],
+    *,
+    past: bool,
+    marked: bool = False,
 ) -> AsyncGenerator[EventMessage]:
-    """The events up to a moment (Unix time; 0 is never). With `past` those that were before now come first."""
+    """The events up to a moment (Unix time; 0 is never). With `past` those that were before now come first: until
+    the stream says that they are over if it is `marked`, else until it is quiet."""
     import asyncio
 
+    quiet = 0.0 if not past else REPLAY if marked else QUIET
     async with aclosing(cast("AsyncGenerator[EventMessage]", events)) as coming:
         while True:
-            left = max(end - now(), QUIET if past else 0.0) if end else None
+            left = max(end - now(), quiet) if end else None
             try:
                 async with asyncio.timeout(left):
                     event = await anext(coming)
             except (TimeoutError, StopAsyncIteration):
                 return
-            yield event
+            if event.action == "replayed":
+                quiet = 0.0
+            else:
+                yield event
 
 
 LONGEST_LINE = 1 << 20

@@ -95,6 +95,8 @@ EVENT_HISTORY = 2_000
 """Commits kept for `events --since` and for clients that reconnect."""
 EVENT_QUEUE = 2_000
 """Commits held for a reader of events before it is cut off, so that it lists again."""
+REPLAYED = 32
+"""Commits of the past that are told for one confirmed read."""
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name whose owner is being removed."""
 REMOVAL_LOOK = 0.1
@@ -433,28 +435,36 @@ class Control:
         people = "user" in wanted or not (wanted or filters)
         kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
         queue: asyncio.Queue[Commit | None] = asyncio.Queue()
+        past: list[Commit] = []
 
         def subscribe(view: View) -> list[EventMessage]:
             self._subscribers.add(queue)
             if request.after:
-                for entry in self._history:
-                    if entry[0] > request.after:
-                        queue.put_nowait(entry)
+                past[:] = (entry for entry in self._history if entry[0] > request.after)
             if not request.snapshot:
                 return []
             return self._existing(view, kinds, filters, self._access(view, peer), request.brief)
 
-        def passed(entry: Commit) -> Callable[[View], list[EventMessage]]:
+        def passed(*entries: Commit) -> Callable[[View], list[EventMessage]]:
             def select(view: View) -> list[EventMessage]:
                 access = self._access(view, peer)
-                told = matching(entry, kinds, filters, view, access, request.brief)
-                return [*told, *of_people(entry)] if people and access.everything else told
+                told: list[EventMessage] = []
+                for entry in entries:
+                    told += matching(entry, kinds, filters, view, access, request.brief)
+                    told += of_people(entry) if people and access.everything else ()
+                return told
 
             return select
 
         try:
             for message in await self._controller.read_latest(subscribe):
                 yield message
+            while past:
+                for message in await self._controller.read_latest(passed(*past[:REPLAYED])):
+                    yield message
+                del past[:REPLAYED]
+            if request.marked:
+                yield EventMessage(action="replayed")
             while (entry := await queue.get()) is not None:
                 for message in await self._controller.read_latest(passed(entry)):
                     yield message

@@ -310,16 +310,18 @@ class RemoveStackRequest(_message.Message):
     def __init__(self, stack: _Optional[str] = ...) -> None: ...
 
 class EventsRequest(_message.Message):
-    __slots__ = ("filters", "after", "snapshot", "brief")
+    __slots__ = ("filters", "after", "snapshot", "brief", "marked")
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     BRIEF_FIELD_NUMBER: _ClassVar[int]
+    MARKED_FIELD_NUMBER: _ClassVar[int]
     filters: _containers.RepeatedCompositeFieldContainer[Filter]
     after: int
     snapshot: bool
     brief: bool
-    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ...) -> None: ...
+    marked: bool
+    def __init__(self, filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[int] = ..., snapshot: _Optional[bool] = ..., brief: _Optional[bool] = ..., marked: _Optional[bool] = ...) -> None: ...
 
 class EventMessage(_message.Message):
     __slots__ = ("action", "time", "revision", "kind", "id", "name", "object", "by", "found")

@@ -857,3 +857,11 @@ def test_a_prune_keeps_the_volumes_that_its_filter_spares(swarm, command, chosen
     swarm.played.answers |= {"volume.ls": listed, "volume.prune": nothing, "image.prune": nothing}
     swarm(*command, "-f", "--filter", chosen)
     assert dict(swarm.played.asked)["volume.prune"] == {"keep": [kept]}
+
+
+def test_events_of_the_past_are_told_however_slowly_they_come(swarm, monkeypatch):
+    swarm("network", "create", "first")
+    swarm("network", "create", "earlier")
+    monkeypatch.setattr("pyswarm.client.QUIET", 0.0)
+    monkeypatch.setattr("pyswarm.client.REPLAY", 3600.0)
+    assert "name=earlier" in swarm("events", "--since", "10m", "--until", "0s").stdout
