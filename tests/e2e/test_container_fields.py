@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.cluster import Cluster, busybox_context, until
+from tests.kernel import soft_limit
 
 pytestmark = pytest.mark.e2e
 
@@ -226,7 +227,7 @@ def test_limits_are_the_kernels(stack: Cluster) -> None:
     assert limits(stack, "all", of_all) == of_all
     of_more = {
         "memory.limit_in_bytes": 96 << 20,
-        "memory.soft_limit_in_bytes": 32 << 20,
+        "memory.soft_limit_in_bytes": soft_limit(32 << 20),
         "memory.memsw.limit_in_bytes": 128 << 20,
         "memory.swappiness": 7,
         "cpu.shares": 512,

@@ -8,7 +8,9 @@ import os
 import ssl
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -109,23 +111,24 @@ def test_a_users_context_and_session_are_held_to_the_role(shared: Cluster, tmp_p
     shared.cli("swarm", "update", "--ui-addr", f"127.0.0.1:{port}")
     trust = ssl.create_default_context(cafile=str(shared.config.certs / "ca.pem"))
 
-    def ask(method: str, path: str, body: object = None, cookie: str = "") -> http.client.HTTPResponse:
-        connection = http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=30)
+    def ask(method: str, path: str, body: object = None, cookie: str = "") -> SimpleNamespace:
         headers = {"Origin": f"https://127.0.0.1:{port}", "Cookie": cookie, "Connection": "close"}
-        connection.request(method, path, json.dumps(body), headers)
-        return connection.getresponse()
+        with closing(http.client.HTTPSConnection("127.0.0.1", port, context=trust, timeout=30)) as connection:
+            connection.request(method, path, json.dumps(body), headers)
+            with connection.getresponse() as answer:
+                return SimpleNamespace(status=answer.status, headers=answer.headers, body=answer.read())
 
     def page() -> bool:
         try:
             return ask("GET", "/").status == 200
-        except OSError:  # refused, reset, or broken off in the middle of the handshake
+        except (OSError, http.client.HTTPException):  # refused, reset, or broken off
             return False
 
     until(page, "the manager serves the page")
     entered = ask("POST", "/api/session", {"name": "eve", "password": "correct horse"})
     cookie = entered.headers["Set-Cookie"].partition(";")[0]
     assert "Secure" in entered.headers["Set-Cookie"]
-    assert json.load(ask("GET", "/api/session", cookie=cookie))["person"]["name"] == "eve"
+    assert json.loads(ask("GET", "/api/session", cookie=cookie).body)["person"]["name"] == "eve"
     assert shared.cli("user", "rm", "eve") == "eve\n"
     assert "removed" in far(home, "node", "ls").stderr
     until(lambda: ask("GET", "/api/session", cookie=cookie).status == 401, "the session has ended", 15)

@@ -18,4 +18,4 @@ pytestmark = pytest.mark.e2e
 def test_a_container_is_as_tight_as_dockers(shared: Cluster, kind: str) -> None:
     there = json.loads(RECORDED.read_text())[kind]
     here = engines.facts(f"unix://{shared.config.docker_socket}", **engines.KINDS[kind])
-    assert [each for each in differences(portable(here), there) if not each.reason] == []
+    assert [each for each in differences(portable(here), portable(there)) if not each.reason] == []

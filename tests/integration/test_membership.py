@@ -125,15 +125,16 @@ async def test_campaign_moves_when_a_manager_dies_with_its_etcd(group: Group) ->
     leader = await group.leader()
     others = [m for m in members if m is not leader]
     here, there = group.store(leader), group.store(*others)
+    won = asyncio.Event()
 
     async def lead_until_lost(store: Store) -> None:
         async with store.campaign("here") as leadership:
+            won.set()
             await leadership.lost()
 
     leading = asyncio.create_task(lead_until_lost(here))
-    async with asyncio.timeout(5):
-        while await there.leader() != "here":  # noqa: ASYNC110 - the other side of a race, asked politely
-            await asyncio.sleep(0.02)
+    await within(won.wait(), 30.0)
+    assert await there.leader() == "here"
     waiting = asyncio.create_task(lead_once(there, "there"))
     assert leader.process.pid is not None
     os.kill(leader.process.pid, signal.SIGSTOP)

@@ -65,7 +65,8 @@ async def ask(port: int, text: bytes = b"you") -> bytes:
     reader, writer = await asyncio.open_connection("::1", port)
     try:
         writer.write(text)
-        writer.write_eof()
+        with suppress(OSError):  # it was reset, and reading says so
+            writer.write_eof()
         return await reader.read()
     finally:
         writer.close()

@@ -26,6 +26,7 @@ from pyswarm.specs import (
 )
 from tests.integration import containers
 from tests.integration.containers import Make, ended, output, run
+from tests.kernel import soft_limit
 
 pytestmark = pytest.mark.root
 scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
@@ -381,7 +382,6 @@ def cgroup_file(layout: CgroupLayout, paths: Paths, task_id: str, controller: st
 _V1_FILES = {
     ("memory", "memory.limit_in_bytes"): str(64 << 20),
     ("memory", "memory.memsw.limit_in_bytes"): str(96 << 20),
-    ("memory", "memory.soft_limit_in_bytes"): str(32 << 20),
     ("memory", "memory.swappiness"): "10",
     ("cpu", "cpu.cfs_period_us"): "50000",
     ("cpu", "cpu.cfs_quota_us"): "75000",
@@ -413,7 +413,8 @@ async def test_resource_limits(runtime: Conmon, make: Make) -> None:
         cpuset_mems="0",
     )
     task_id = await run(runtime, make(resources=resources, oom_score_adj=500))
-    expected = _V2_FILES if runtime.layout.version == "v2" else _V1_FILES
+    soft = {("memory", "memory.soft_limit_in_bytes"): str(soft_limit(32 << 20))}
+    expected = _V2_FILES if runtime.layout.version == "v2" else _V1_FILES | soft
     found = {key: cgroup_file(runtime.layout, make.paths, task_id, *key) for key in expected}
     assert found == expected
     pid = (make.paths.task_run(task_id) / "bundle/pid").read_text()

@@ -23,6 +23,8 @@ REASONS: Sequence[tuple[str, str]] = (
 """Pattern of `part/fact`, and why it differs."""
 PORTABLE = ("rights", "devices", "environment", "rest", "refused families", "refused calls")
 """Parts that are the same on any machine, whatever its kernel, limits and cgroups."""
+BY_KERNEL = ("landlock_restrict_self",)
+"""Calls that both profiles allow, and of which some kernels look at the caller's rights before its arguments."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +51,9 @@ def portable(facts: Facts) -> Facts:
     kept = {part: facts[part] for part in PORTABLE}
     calls = facts["refused calls"]
     assert isinstance(calls, Mapping)
-    kept["refused calls"] = {name: error for name, error in calls.items() if error == "1"}
+    kept["refused calls"] = {
+        name: error for name, error in calls.items() if error == "1" and name not in BY_KERNEL
+    }
     return kept
 
 

@@ -1,0 +1,19 @@
+"""What this machine's kernel does, where kernels differ."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+
+def soft_limit(asked: int) -> int:
+    """What a cgroup of version 1 shows for this soft limit of memory: some kernels take one and keep none."""
+    group = Path(f"/sys/fs/cgroup/memory/soft-limit-{os.getpid()}")
+    if not group.parent.is_dir():
+        return asked
+    group.mkdir()
+    try:
+        (group / "memory.soft_limit_in_bytes").write_text(str(asked))
+        return int((group / "memory.soft_limit_in_bytes").read_text())
+    finally:
+        group.rmdir()
