@@ -11,6 +11,7 @@ from typing import cast
 from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
+from pyswarm.log_batches import unpacked
 
 PATIENCE = 30.0
 """Seconds without a leader after which a stream breaks off."""
@@ -81,15 +82,17 @@ def missed(before: Mapping[str, EventMessage], now: Mapping[str, EventMessage]) 
             yield replace(event, action="remove")
 
 
-async def lines(client: Client, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    """Logs; those that are followed go on where they were cut, each line once."""
+async def lines(client: Client, request: LogsRequest, *, whole: bool = True) -> AsyncGenerator[LogMessage]:
+    """Logs; those that are followed go on where they were cut, each line once. Unless `whole`, lines come in the pieces
+    in which they were written."""
     told: dict[tuple[str, str], tuple[int, int]] = {}
     """By task and stream: the time of the last line, and how many lines were of that time."""
     trouble = Trouble()
     while True:
         skipped = dict(told)
+        source = client.logs(request) if whole else unpacked(client.log_batches(request))
         try:
-            async with aclosing(cast("AsyncGenerator[LogMessage]", client.logs(request))) as messages:
+            async with aclosing(cast("AsyncGenerator[LogMessage]", source)) as messages:
                 async for message in messages:
                     trouble.over()
                     key = (message.task_id, message.stream)

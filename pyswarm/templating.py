@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
 from pyswarm.errors import Invalid
 from pyswarm.gotemplate import Struct, Template
+from pyswarm.labels import PROJECT_LABEL
 from pyswarm.objects import Config, Node, Secret, Task, volume_name
 from pyswarm.specs import ContainerSpec, FileReference, Mount
 
@@ -47,18 +49,27 @@ def _expand(where: str, text: str, context: Struct, functions: Functions | None 
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
     """The container spec with the templates in `hostname`, `env` and `mounts` carried out, as Swarm does, and
-    with the names of the slot's own volumes. Invalid names the field."""
+    with the names of the slot's own volumes. Invalid names the field.
+
+    Outside of Swarm braces are text, often a template for the program itself: so they are in a container made by hand,
+    and in those variables of a Compose project that name nothing of the task."""
     spec = task.spec.container
     if task.slot_volumes:
         own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
         spec = replace(spec, mounts=tuple(own))
-    if not any("{{" in text for text in _templates(spec)):
+    if task.layer or not any("{{" in text for text in _templates(spec)):
         return spec
     context = task_context(task, node)
+
+    def variable(number: int, text: str) -> str:
+        if PROJECT_LABEL in spec.labels and not re.search(r"[\s({$]\.(Service|Node|Task)\b", text):
+            return text
+        return _expand(f"env[{number}]", text, context)
+
     return replace(
         spec,
         hostname=_expand("hostname", spec.hostname, context),
-        env=tuple(_expand(f"env[{n}]", text, context) for n, text in enumerate(spec.env)),
+        env=tuple(variable(n, text) for n, text in enumerate(spec.env)),
         mounts=tuple(_expand_mount(n, mount, context) for n, mount in enumerate(spec.mounts)),
     )
 

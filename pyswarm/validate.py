@@ -247,7 +247,10 @@ def _payload(name: str, size: int, limit: int, what: str, problems: Problems) ->
 
 
 def _service(spec: ServiceSpec, problems: Problems) -> None:
-    _named(spec.name, _SERVICE_NAME_MAX, problems)
+    if spec.standalone:  # a container's name need not be one of DNS
+        _named(re.sub(r"[-_.]\Z", "0", spec.name), _OBJECT_NAME_MAX, problems)
+    else:
+        _named(spec.name, _SERVICE_NAME_MAX, problems)
     _task(spec.task, problems)
     _mode(spec, problems)
     _updates(spec, problems)

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.labels import PROJECT_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     Mount,
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
     from compose.model import Service as ComposeService
     from compose.project import Project
 
-PROJECT_LABEL = "com.docker.compose.project"
 SERVICE_LABEL = "com.docker.compose.service"
 ONEOFF_LABEL = "com.docker.compose.oneoff"
 FILES_LABEL = "com.docker.compose.project.config_files"

@@ -22,7 +22,7 @@ from engine_api.frames import MULTIPLEXED, RAW, framed
 from engine_api.structs.fields import Json
 from pyswarm import container_filters, nodes
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.client import Client
+from pyswarm.client import Client, whole_lines
 from pyswarm.concurrency import beside, both, until_first
 from pyswarm.container_state import LIVE
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -201,7 +201,7 @@ async def show_logs(call: Call) -> web.StreamResponse:
 
 
 async def _lines(client: Client, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    async with aclosing(lasting.lines(client, request)) as messages:
+    async with aclosing(lasting.lines(client, request, whole=False)) as messages:
         async for message in messages:
             if not message.warning:
                 yield message
@@ -209,6 +209,13 @@ async def _lines(client: Client, request: LogsRequest) -> AsyncGenerator[LogMess
 
 async def followed(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
     """What there is and what comes, until the container has ended; then what it said last."""
+    async with aclosing(_pieces(client, container, request)) as pieces:
+        async for line in whole_lines(pieces):
+            yield line
+
+
+async def _pieces(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
+    """The same before lines are put together, so that none that has begun is lost when the container ends."""
     last = 0
     if container.running:
         async with (

@@ -25,14 +25,17 @@ class Cleaner:
         self._pulls = pulls
 
     async def remove(self, reference: str, *, force: bool = False) -> Sequence[str]:
-        """Remove a name, and the image with its last name; Conflict while a task here uses it. Returns
-        lines as docker prints them."""
+        """Remove a name, and the image with its last name; Conflict while a task here uses it, but `force`
+        takes the name. Returns lines as docker prints them."""
         image = self._library.get(reference)
         names = _named(image, reference)
         if names and len(image.names) > len(names):
             await self._library.buildah.run("rmi", *names)
             return [f"Untagged: {familiar(name)}" for name in names]
         if image.id in await self._holders.used():
+            if force and names:
+                await self._library.names.take_away(names)
+                return [f"Untagged: {familiar(name)}" for name in names]
             raise Conflict(
                 f"cannot remove image {reference}: a task on this node uses it; remove the service first"
             )

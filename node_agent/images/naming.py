@@ -49,6 +49,13 @@ class Names:
                 await self._tag(image.id, other)
                 await self._buildah.run("rmi", other)
 
+    async def take_away(self, names: Sequence[str]) -> None:
+        """Leave an image without its last names. buildah would remove it with them: so an empty one gets them first."""
+        container = (await self._buildah.run("from", "scratch")).strip()
+        empty = (await self._buildah.run("commit", "--quiet", "--rm", container)).split()[-1]
+        await self._buildah.run("tag", empty, *names)
+        await self._buildah.run("rmi", *names)
+
     async def arrived(self, image_id: str, wanted: Reference, manifest: bytes) -> None:
         """Name a copy that another node gave by this manifest, unless the name means something here."""
         if wanted.tag and not any(map(self._store.named, wanted.local_names)):

@@ -113,3 +113,9 @@ def test_payloads() -> None:
         payload(b"\xff")
     with pytest.raises(Invalid, match="unknown template driver"):
         payload(b"x", Driver(name="jinja"))
+
+
+def test_a_projects_variables_may_be_templates_for_its_own_programs():
+    own = "NOTIFY={{range .}}{{.Message}}{{end}}"
+    one = task(env=(own, "SLOT={{ .Task.Slot }}"), labels={"com.docker.compose.project": "p"})
+    assert expand_container(one, NODE).env == (own, "SLOT=2")

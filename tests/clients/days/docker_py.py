@@ -72,6 +72,8 @@ def one_offs():
     say("streamed", b"".join(run("busybox", ["sh", "-c", "echo a; echo b"], stream=True)))
     say("groups", run("busybox", "id -G", user="5:6", group_add=[1000, "1001"]))
     say("no network", run("busybox", "grep -c : /proc/net/dev", network_disabled=True))
+    say("braces", run("busybox", ["sh", "-c", "echo $A"], environment={"A": "{{range .}}{{.Task.ID}}"}))
+    say("a long name", run("busybox", "echo named", name="runner-" * 15))
     say("no log", run("busybox", "echo hello", log_config={"type": "none"}))
     try:
         run("busybox", ["sh", "-c", "echo why >&2; exit 3"])
@@ -173,6 +175,10 @@ def logs():
     one.start()
     one.wait()
     say("of two runs", one.logs())
+    unended = client.containers.run(
+        "busybox", ["sh", "-c", "printf c; sleep 1; echo e >&2; sleep 1"], detach=True
+    )
+    say("followed", sorted(unended.logs(stream=True, follow=True)))
     check = {"test": "echo bad; false", "interval": 10**8, "retries": 2}
     sick = idle(healthcheck=check)
     until(lambda: sick.reload() or sick.health == "unhealthy")
@@ -241,6 +247,10 @@ def images():
         build("FROM busybox\nRUN exit 4\n")
     except BuildError as error:
         say("failed", error.msg)
+    held, _ = build("FROM busybox\nENV HELD=1\n", tag="held")
+    holder = client.containers.run("held", IDLE, detach=True)
+    say("removed by force", api.remove_image("held", force=True), client.images.get(held.id).tags)
+    holder.restart(timeout=0)
     made.tag("py", "2")
     refused("a bad name", made.tag, "UPPER")
     refused("removed by id with two names", api.remove_image, made.id)
