@@ -20,6 +20,7 @@ from compose.support import without_effect
 from compose.tree import child_path
 from pyswarm import docker_socket, lan_networks
 from pyswarm.errors import Invalid
+from pyswarm.labels import PROJECT_LABEL
 from pyswarm.log_drivers import problem
 from pyswarm.mount_options import tmpfs
 from pyswarm.specs import (
@@ -119,7 +120,7 @@ class _Converter:
         mistaken = self._report.mistaken(2)
         for name, spec in zip(sorted(self._services), services, strict=True):
             if child_path("services", name) not in mistaken:
-                verdict.check_service(name, spec, self._project, self._report)
+                verdict.check_service(name, self._as_run(spec), self._project, self._report)
         networks, external_networks = self._networks()
         volumes, external_volumes = self._volumes()
         secrets = self._file_objects("secret", self._project.secrets)
@@ -171,6 +172,14 @@ class _Converter:
         return aliases
 
     # ---------------------------------------------------------------------------------- services
+
+    def _as_run(self, spec: ServiceSpec) -> ServiceSpec:
+        """With the label by which the managers know a project's service from a stack's."""
+        if not self._one_machine:
+            return spec
+        container = spec.task.container
+        container = replace(container, labels={**container.labels, PROJECT_LABEL: self._stack})
+        return replace(spec, task=replace(spec.task, container=container))
 
     def _service(self, name: str, service: model.Service) -> ServiceSpec:
         path = child_path("services", name)

@@ -16,6 +16,7 @@ from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
 
 _PLACES: Sequence[tuple[str, tuple[str, ...]]] = (
     ("image", ("image",)),
+    ("env[", ("environment",)),
     ("log_driver", ("logging",)),
     ("resources.limits", ("deploy", "resources", "limits")),
     ("resources.reservations", ("deploy", "resources", "reservations")),
@@ -35,7 +36,7 @@ _PLACES: Sequence[tuple[str, tuple[str, ...]]] = (
     ("schedule", ("x-pyswarm", "schedule")),
     ("volumes", ("x-pyswarm",)),
     ("depends_on", ("depends_on",)),
-    *((name, (name,)) for name in ("pid", "ipc", "uts", "userns_mode", "ulimits")),
+    *((name, (name,)) for name in ("hostname", "pid", "ipc", "uts", "userns_mode", "ulimits")),
 )
 """Beginnings of fields in specs, and where a service says them. The first that fits counts."""
 _MOUNT = re.compile(r"mounts\[(\d+)\]")

@@ -10,8 +10,8 @@ from functools import partial
 from pyswarm.errors import Invalid
 from pyswarm.gotemplate import Struct, Template
 from pyswarm.labels import PROJECT_LABEL
-from pyswarm.objects import Config, Node, Secret, Task, volume_name
-from pyswarm.specs import ContainerSpec, FileReference, Mount
+from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
+from pyswarm.specs import ContainerSpec, FileReference, Mount, Platform, ServiceSpec
 
 Functions = Mapping[str, Callable[..., str]]
 
@@ -72,6 +72,26 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
         env=tuple(variable(n, text) for n, text in enumerate(spec.env)),
         mounts=tuple(_expand_mount(n, mount, context) for n, mount in enumerate(spec.mounts)),
     )
+
+
+def problems(spec: ServiceSpec) -> Sequence[str]:
+    """Why no node could carry out the service's templates, found with a task and a node that are made up."""
+    word = "x" * 64
+    task = Task(
+        id=word,
+        service_id=word,
+        service_name=spec.name,
+        service_labels=spec.labels,
+        node_id=word,
+        spec=spec.task,
+        layer=word if spec.standalone else "",
+    )
+    description = NodeDescription(hostname=word, platform=Platform(os=word, architecture=word))
+    try:
+        expand_container(task, Node(id=word, description=description))
+    except Invalid as error:
+        return [str(error).replace(word, "x") + '; braces that are text are written {{"{{"}}']
+    return []
 
 
 def _templates(spec: ContainerSpec) -> Sequence[str]:

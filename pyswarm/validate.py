@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import PurePosixPath
 from typing import TypeVar
 
-from pyswarm import lan_networks
+from pyswarm import lan_networks, templating
 from pyswarm.constraints import parse_all
 from pyswarm.errors import Invalid
 from pyswarm.log_drivers import problem as log_problem
@@ -252,6 +252,7 @@ def _service(spec: ServiceSpec, problems: Problems) -> None:
     else:
         _named(spec.name, _SERVICE_NAME_MAX, problems)
     _task(spec.task, problems)
+    problems.extend(templating.problems(spec))
     _mode(spec, problems)
     _updates(spec, problems)
     _endpoint(spec, problems)
