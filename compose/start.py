@@ -63,7 +63,7 @@ class Disk:
 DISK = Disk()
 
 
-class Given:
+class MemoryDisk:
     """Files that somebody handed over, by absolute path; no others are there. So a Compose file from elsewhere names
     nothing of this machine."""
 

@@ -37,7 +37,7 @@ MOST_BYTES = 4 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
+class DeployRequest:
     """What the browser sent: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve"}`."""
 
     stack: str
@@ -48,7 +48,7 @@ class Given:
     """Whether the images' digests are asked for."""
 
 
-def read(body: Mapping[str, Any]) -> Given:
+def read(body: Mapping[str, Any]) -> DeployRequest:
     """Raises Invalid."""
     files = body.get("files")
     if not isinstance(files, dict) or not files:
@@ -61,7 +61,7 @@ def read(body: Mapping[str, Any]) -> Given:
     main = body.get("main") or next(iter(found))
     if main not in found:
         raise Invalid(f"{main} is not among the files")
-    return Given(
+    return DeployRequest(
         str(body.get("stack") or ""), main, found, bool(body.get("prune")), bool(body.get("resolve", True))
     )
 
@@ -105,14 +105,14 @@ class Loaded:
         }
 
 
-def load(given: Given) -> Loaded:
+def load(given: DeployRequest) -> Loaded:
     """The same passes as `pyswarm stack deploy` runs, on these files alone."""
     from compose import start
     from compose.deployment import specs_of
     from compose.errors import ComposeErrors
     from compose.load import load_project
 
-    class Sent(start.Given):
+    class Sent(start.MemoryDisk):
         """Remembers what was asked for in vain."""
 
         def read(self, path: str, most: int) -> bytes:
@@ -197,7 +197,7 @@ async def check(call: Call) -> web.StreamResponse:
     return answer(found.told)
 
 
-async def _good(call: Call) -> tuple[Given, Loaded, StackSpecs]:
+async def _good(call: Call) -> tuple[DeployRequest, Loaded, StackSpecs]:
     """The stack's specs. Raises Invalid with all that is wrong."""
     given = read(await call.body())
     check_name(given.stack)

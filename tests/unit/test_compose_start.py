@@ -9,7 +9,7 @@ import pytest
 
 from compose.errors import ComposeErrors
 from compose.load import list_variables, load_project, load_template
-from compose.start import Given
+from compose.start import MemoryDisk
 
 _APP = "services: {app: {image: 'x:$TAG'}, more: {image: x, profiles: [extra]}}\n"
 
@@ -92,7 +92,7 @@ def test_given_files_alone_are_read(tmp_path):
         "/given/a.env": b"A=1",
         "/given/.env": b"TAG=7",
     }
-    project = load_project(["/given/compose.yml"], environ={}, disk=Given(given))
+    project = load_project(["/given/compose.yml"], environ={}, disk=MemoryDisk(given))
     assert project.services["a"].image == "x:7"
     assert project.services["a"].environment == {"A": "1"}
     assert set(project.services) == {"a", "b"}
@@ -103,11 +103,11 @@ def test_given_files_alone_are_read(tmp_path):
         f"include: [{{path: more.yml, env_file: {secret}}}]",
         f"include: [{secret}]",
     ):
-        files = Given({**given, "/given/compose.yml": text.encode()})
+        files = MemoryDisk({**given, "/given/compose.yml": text.encode()})
         with pytest.raises(ComposeErrors, match="not among the files that were given"):
             load_project(["/given/compose.yml"], environ={}, disk=files)
     config = f"services: {{a: {{image: x, configs: [c]}}}}\nconfigs: {{c: {{file: {secret}}}}}"
-    files = Given({"/given/compose.yml": config.encode()})
+    files = MemoryDisk({"/given/compose.yml": config.encode()})
     content = load_project(["/given/compose.yml"], environ={}, disk=files).contents["config", "c"]
     assert content.data == b""
     assert "not among" in content.missing
