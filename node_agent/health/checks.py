@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from node_agent.health.facts import Disk, Facts, Way
+from node_agent.health.facts import Disk, MachineState, Way
 from node_agent.health.store import SLOW
 from pyswarm import human
 from pyswarm.known_faults import faults
@@ -31,7 +31,7 @@ OLDEST_KERNEL = (5, 4)
 CONTROLLERS = ("cpu", "memory", "pids")
 
 
-def findings(facts: Facts) -> tuple[Finding, ...]:
+def findings(facts: MachineState) -> tuple[Finding, ...]:
     """All that is wrong, what keeps containers away first."""
     found = [finding for check in CHECKS for finding in check(facts)]
     return tuple(sorted(found, key=lambda each: not each.severe))
@@ -40,7 +40,7 @@ def findings(facts: Facts) -> tuple[Finding, ...]:
 # ---------------------------------------------------------------------------------------------- the machine
 
 
-def kernel(facts: Facts) -> Iterator[Finding]:
+def kernel(facts: MachineState) -> Iterator[Finding]:
     if facts.kernel and _numbers(facts.kernel)[:2] < OLDEST_KERNEL:
         yield Finding(
             check="kernel",
@@ -57,7 +57,7 @@ def kernel(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def cgroups(facts: Facts) -> Iterator[Finding]:
+def cgroups(facts: MachineState) -> Iterator[Finding]:
     lacking = [name for name in CONTROLLERS if name not in facts.controllers]
     if lacking:
         yield Finding(
@@ -69,7 +69,7 @@ def cgroups(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def packages(facts: Facts) -> Iterator[Finding]:
+def packages(facts: MachineState) -> Iterator[Finding]:
     missing = [name for name, version in facts.programs.items() if not version]
     if missing:
         yield Finding(
@@ -101,7 +101,7 @@ def _numbers(version: str) -> tuple[int, ...]:
 # ---------------------------------------------------------------------------------------------- room
 
 
-def disks(facts: Facts) -> Iterator[Finding]:
+def disks(facts: MachineState) -> Iterator[Finding]:
     for disk in facts.disks:
         if disk.read_only:
             yield Finding(
@@ -138,7 +138,7 @@ def _below(free: int, size: int, least: tuple[float, int]) -> bool:
     return free < min(part * size, most)
 
 
-def memory(facts: Facts) -> Iterator[Finding]:
+def memory(facts: MachineState) -> Iterator[Finding]:
     if facts.memory and _below(facts.memory_free, facts.memory, LITTLE_MEMORY):
         yield Finding(
             check="memory",
@@ -150,7 +150,7 @@ def memory(facts: Facts) -> Iterator[Finding]:
 # ---------------------------------------------------------------------------------------------- time and trust
 
 
-def clock(facts: Facts) -> Iterator[Finding]:
+def clock(facts: MachineState) -> Iterator[Finding]:
     off = abs(facts.clock_offset)
     if off >= CLOCK_OFF:
         side = "ahead of" if facts.clock_offset > 0 else "behind"
@@ -162,7 +162,7 @@ def clock(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def certificate(facts: Facts) -> Iterator[Finding]:
+def certificate(facts: MachineState) -> Iterator[Finding]:
     until, since = facts.certificate_until, facts.certificate_since
     left = until - facts.now
     if until and left <= 0:
@@ -183,7 +183,7 @@ def certificate(facts: Facts) -> Iterator[Finding]:
 # ---------------------------------------------------------------------------------------------- the way to others
 
 
-def names(facts: Facts) -> Iterator[Finding]:
+def names(facts: MachineState) -> Iterator[Finding]:
     if facts.nameservers is not None and not facts.nameservers:
         yield Finding(
             check="dns",
@@ -192,7 +192,7 @@ def names(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def resolvers(facts: Facts) -> Iterator[Finding]:
+def resolvers(facts: MachineState) -> Iterator[Finding]:
     if not facts.silent_nameservers:
         return
     every = len(facts.silent_nameservers) == len(facts.nameservers or ())
@@ -208,7 +208,7 @@ def _do(several: Sequence[str]) -> str:
     return "does" if len(several) == 1 else "do"
 
 
-def store(facts: Facts) -> Iterator[Finding]:
+def store(facts: MachineState) -> Iterator[Finding]:
     found = facts.store
     if found.error:
         yield Finding(
@@ -236,7 +236,7 @@ def store(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def ways(facts: Facts) -> Iterator[Finding]:
+def ways(facts: MachineState) -> Iterator[Finding]:
     for way in facts.ways:
         if way.error:
             yield _closed(way)
@@ -257,7 +257,7 @@ def _closed(way: Way) -> Finding:
     )
 
 
-CHECKS: Sequence[Callable[[Facts], Iterator[Finding]]] = (
+CHECKS: Sequence[Callable[[MachineState], Iterator[Finding]]] = (
     kernel,
     cgroups,
     packages,

@@ -59,7 +59,7 @@ class Way:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
+class MachineState:
     """What is not known has its default, which no check finds fault with."""
 
     now: float
@@ -90,7 +90,7 @@ def gather(
     others: Iterable[Way] = (),
     *,
     resolving: bool = False,
-) -> Facts:
+) -> MachineState:
     """All that is asked when somebody wants to know. `others` are the ways to try, without their answers; `resolving`
     asks the nameservers, too. Takes seconds where some do not answer."""
     nameservers = _nameservers()
@@ -111,7 +111,7 @@ def gather(
     )
 
 
-def at_hand(config: NodeConfig | None, now: float) -> Facts:
+def at_hand(config: NodeConfig | None, now: float) -> MachineState:
     """What costs next to nothing to know, and changes while a node runs."""
     memory = _meminfo()
     since = until = 0.0
@@ -120,7 +120,7 @@ def at_hand(config: NodeConfig | None, now: float) -> Facts:
             who = pki.identity(config.cert("node.pem"))
             since, until = who.not_before, who.not_after
     state = config.state if config is not None else STATE_DIR
-    return Facts(
+    return MachineState(
         now=now,
         disks=(_disk(state),),
         memory=memory.get("MemTotal", 0),

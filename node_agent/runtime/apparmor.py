@@ -1,6 +1,6 @@
 """The AppArmor profile that containers have by default on systems where AppArmor is on, as Docker's `docker-default`.
 
-What to do is decided by values (`Facts`); `read` and `load` alone touch the machine. References: apparmor.d(5),
+What to do is decided by values (`HostSupport`); `read` and `load` alone touch the machine. References: apparmor.d(5),
 apparmor_parser(8), github.com/moby/profiles.
 """
 
@@ -51,7 +51,7 @@ _RULES = """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
+class HostSupport:
     """What a system says of its AppArmor."""
 
     enabled: str = ""
@@ -69,12 +69,12 @@ class Facts:
 INCLUDES = ("abi/3.0", "tunables/global", "abstractions/base")
 
 
-def applies(facts: Facts) -> bool:
+def applies(facts: HostSupport) -> bool:
     """Whether containers get the profile."""
     return facts.enabled.startswith("Y") and facts.parser is not None and not facts.contained
 
 
-def profile(facts: Facts) -> str:
+def profile(facts: HostSupport) -> str:
     """The profile's text, for this system's parser."""
     lines = ["abi <abi/3.0>,"] if "abi/3.0" in facts.files else []
     lines.append("#include <tunables/global>" if "tunables/global" in facts.files else "@{PROC}=/proc/")
@@ -85,9 +85,9 @@ def profile(facts: Facts) -> str:
     return "\n".join(lines) + _RULES.format(name=NAME, agent=agent) + "}\n"
 
 
-def read() -> Facts:
+def read() -> HostSupport:
     """What this machine says."""
-    return Facts(
+    return HostSupport(
         enabled=_text("/sys/module/apparmor/parameters/enabled"),
         parser=shutil.which("apparmor_parser", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"),
         contained="container" in os.environ,
@@ -96,7 +96,7 @@ def read() -> Facts:
     )
 
 
-def load(facts: Facts) -> str:
+def load(facts: HostSupport) -> str:
     """Have the kernel know the profile, anew, since an upgrade may have changed it. The name to give containers; ""
     where they get none."""
     if not applies(facts) or facts.parser is None:

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from node_agent.runtime import apparmor
-from node_agent.runtime.apparmor import Facts
+from node_agent.runtime.apparmor import HostSupport
 
-DEBIAN_12 = Facts(
+DEBIAN_12 = HostSupport(
     enabled="Y\n",
     parser="/usr/sbin/apparmor_parser",
     own="unconfined\n",

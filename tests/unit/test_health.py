@@ -11,13 +11,13 @@ import pytest
 from cli.machine.doctor import of_cluster, ways
 from manager.scheduler.filters import Static, ready
 from node_agent.health import checks, facts, nameservers
-from node_agent.health.facts import Disk, Facts, Way
+from node_agent.health.facts import Disk, MachineState, Way
 from node_agent.health.store import Store, read
 from pyswarm.objects import Finding, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
 
 GIB = 1 << 30
 DAY = 86_400.0
-WELL = Facts(
+WELL = MachineState(
     now=1_000 * DAY,
     kernel="6.1.0-28-amd64",
     programs={"etcd": "3.4.23", "runc": "1.1.5+ds1"},
@@ -37,7 +37,7 @@ def disk(**changes: object) -> tuple[Disk, ...]:
 
 def test_nothing_is_wrong_with_a_machine_that_is_well() -> None:
     assert checks.findings(WELL) == ()
-    assert checks.findings(Facts(now=0.0)) == (), "what is not known is no fault"
+    assert checks.findings(MachineState(now=0.0)) == (), "what is not known is no fault"
 
 
 @pytest.mark.parametrize(
