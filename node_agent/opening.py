@@ -20,32 +20,32 @@ PUBLISHED_PATIENCE, EXPOSED_PATIENCE = 5.0, 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
+class ReadinessProbe:
     """What a server is expected to open, and how many seconds are given to it."""
 
     ports: frozenset[int]
     seconds: float
 
 
-def door(task: Task, exposed: Iterable[str]) -> Door | None:
+def readiness(task: Task, exposed: Iterable[str]) -> ReadinessProbe | None:
     """The TCP ports that people publish of a service's task. Else, and not for long, those that its image exposes
     (`80/tcp`): workers often run the image of a server. None where nobody is led to the task."""
     if not task.networks or not task.service_id or task.job_iteration is not None:
         return None
     if published := frozenset(port.target_port for port in task.endpoint.ports if port.protocol == "tcp"):
-        return Door(published, PUBLISHED_PATIENCE)
+        return ReadinessProbe(published, PUBLISHED_PATIENCE)
     known = {port.partition("/")[0] for port in exposed if not port.endswith(("/udp", "/sctp"))}
     ports = frozenset(int(port) for port in known if port.isdecimal())
-    return Door(ports, EXPOSED_PATIENCE) if ports else None
+    return ReadinessProbe(ports, EXPOSED_PATIENCE) if ports else None
 
 
-async def opened(pid: int, door: Door) -> None:
+async def opened(pid: int, readiness: ReadinessProbe) -> None:
     """Wait until somebody listens at one of the ports in the process's network namespace, or the time is up: the
     server may have been told to use another."""
     pause = _FIRST_PAUSE
     with suppress(TimeoutError):
-        async with asyncio.timeout(door.seconds):
-            while not listens(pid, door.ports):
+        async with asyncio.timeout(readiness.seconds):
+            while not listens(pid, readiness.ports):
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, _LONGEST_PAUSE)
 

@@ -259,7 +259,9 @@ class Supervisor:
         self.container = "started"
         now = self._clock.now()
         done = (
-            self._health_policy() is None and not self.task.spec.container.post_start and self._door() is None
+            self._health_policy() is None
+            and not self.task.spec.container.post_start
+            and self._readiness() is None
         )
         self._set(
             TaskState.RUNNING if done else TaskState.STARTING,
@@ -272,8 +274,8 @@ class Supervisor:
             health="" if self._health_policy() is None else "starting",
         )
 
-    def _door(self) -> opening.Door | None:
-        return opening.door(self.task, self._image.exposed_ports if self._image is not None else ())
+    def _readiness(self) -> opening.ReadinessProbe | None:
+        return opening.readiness(self.task, self._image.exposed_ports if self._image is not None else ())
 
     async def _attached(self) -> None:
         """Wait for the client that the container is for."""
@@ -434,8 +436,8 @@ class Supervisor:
         policy = self._health_policy()
         if policy is None:
             if self.status.state < TaskState.RUNNING:
-                if door := self._door():
-                    await opening.opened(self.status.pid, door)
+                if readiness := self._readiness():
+                    await opening.opened(self.status.pid, readiness)
                 self._set(TaskState.RUNNING, message="started", running_since=self._clock.now())
             await asyncio.Event().wait()
         assert policy is not None

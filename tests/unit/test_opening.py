@@ -9,7 +9,7 @@ import socket
 import pytest
 
 from node_agent import opening
-from node_agent.opening import Door
+from node_agent.opening import ReadinessProbe
 from pyswarm.objects import NetworkAttachment, Task
 from pyswarm.specs import EndpointSpec, PortConfig
 
@@ -32,16 +32,16 @@ PUBLISHED = EndpointSpec(
     ids=["published", "exposed", "no TCP", "not on a network", "made by hand", "a job"],
 )
 def test_what_a_task_is_expected_to_open(task: Task, exposed: list[str], ports: set[int] | None) -> None:
-    door = opening.door(task, exposed)
-    assert (set(door.ports) if door else None) == ports
+    readiness = opening.readiness(task, exposed)
+    assert (set(readiness.ports) if readiness else None) == ports
 
 
 @pytest.mark.parametrize(("family", "address"), [(socket.AF_INET, "0.0.0.0"), (socket.AF_INET6, "::")])
 async def test_a_task_is_open_once_it_listens(family: socket.AddressFamily, address: str) -> None:
     with socket.socket(family) as server:
         server.bind((address, 0))
-        door = Door(frozenset({server.getsockname()[1]}), 30)
-        waiting = asyncio.create_task(opening.opened(os.getpid(), door))
+        readiness = ReadinessProbe(frozenset({server.getsockname()[1]}), 30)
+        waiting = asyncio.create_task(opening.opened(os.getpid(), readiness))
         await asyncio.sleep(0)
         assert not waiting.done()
         server.listen()
@@ -53,9 +53,9 @@ async def test_the_wait_is_bounded_and_for_others_to_reach() -> None:
         ports = {server.getsockname()[1]}
         assert not opening.listens(os.getpid(), ports), "nobody outside reaches its loopback"
         async with asyncio.timeout(10):
-            await opening.opened(os.getpid(), Door(frozenset(ports), 0.01))
+            await opening.opened(os.getpid(), ReadinessProbe(frozenset(ports), 0.01))
 
 
 async def test_a_process_that_has_ended_is_not_waited_for() -> None:
     async with asyncio.timeout(10):
-        await opening.opened(1 << 30, Door(frozenset({80}), 60))
+        await opening.opened(1 << 30, ReadinessProbe(frozenset({80}), 60))
