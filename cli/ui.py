@@ -35,11 +35,11 @@ async def ui(app: App, client: Client, port: int, opens: bool) -> None:
 
     from web import state
     from web.app import application, serving
-    from web.door import TokenDoor
+    from web.auth import TokenAuth
 
     listening = _listen(port)
-    door = TokenDoor(client, user.name, user.grants) if user else TokenDoor(client, getpass.getuser())
-    page = application(door, app.clock)
+    auth = TokenAuth(client, user.name, user.grants) if user else TokenAuth(client, getpass.getuser())
+    page = application(auth, app.clock)
     runner = await serving(page)
     ended = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -50,9 +50,9 @@ async def ui(app: App, client: Client, port: int, opens: bool) -> None:
         number = listening.getsockname()[1]
 
         def invite() -> str:
-            address = f"http://127.0.0.1:{number}/#token={door.token()}"
+            address = f"http://127.0.0.1:{number}/#token={auth.token()}"
             click.echo(f"The cluster's page: {address}")
-            state.invite(page, door.owner)
+            state.invite(page, auth.owner)
             return address
 
         address = invite()

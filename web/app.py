@@ -30,8 +30,8 @@ from web import (
     timeline,
     volumes,
 )
+from web.auth import Authenticator
 from web.call import Call, Route, answer, read_object, refusal
-from web.door import Door
 
 log = logging.getLogger(__name__)
 
@@ -63,8 +63,8 @@ ROUTES: tuple[Route, ...] = (
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def application(door: Door, clock: Clock, hosts: guards.Hosts = guards.here) -> web.Application:
-    """The page, for whom `door` lets in, under the names that `hosts` knows."""
+def application(auth: Authenticator, clock: Clock, hosts: guards.Hosts = guards.here) -> web.Application:
+    """The page, for whom `auth` lets in, under the names that `hosts` knows."""
 
     @web.middleware
     async def guarded(request: web.Request, handler: Next) -> web.StreamResponse:
@@ -83,10 +83,10 @@ def application(door: Door, clock: Clock, hosts: guards.Hosts = guards.here) -> 
 
     app = web.Application(middlewares=[guarded], client_max_size=MAX_JSON)
     app.on_response_prepare.append(_introduce)
-    app.cleanup_ctx.append(state.watching(door, clock))
-    _add_sessions(app, door, clock)
+    app.cleanup_ctx.append(state.watching(auth, clock))
+    _add_sessions(app, auth, clock)
     for route in ROUTES:
-        app.router.add_route(route.method, route.path, _handler(route, door, clock))
+        app.router.add_route(route.method, route.path, _handler(route, auth, clock))
     app.router.add_get("/static/{name}", _static)
     app.router.add_get("/api/{rest:.*}", _nothing)
     app.router.add_get("/{path:.*}", _page)
@@ -98,25 +98,25 @@ def cookie(request: web.Request) -> str:
     return f"pyswarm-{request.host.rpartition(':')[2] if ':' in request.host else 'ui'}"
 
 
-def _handler(route: Route, door: Door, clock: Clock) -> Next:
+def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
     async def handle(request: web.Request) -> web.StreamResponse:
         session = request.cookies.get(cookie(request), "")
-        person = await door.person(session)
+        person = await auth.person(session)
         if person is None:
-            return refusal(401, "you are not signed in", door=door.kind)
+            return refusal(401, "you are not signed in", auth=auth.kind)
         try:
             if not person.may(route.needs):
                 raise PermissionDenied(f"this is for the role {route.needs}: {person.name} is {person.role}")
-            return await route.handler(Call(request, person, door, clock))
+            return await route.handler(Call(request, person, auth, clock))
         except PermissionDenied:
-            if await door.person(session, anew=True) is None:
-                return refusal(401, "your session has ended", door=door.kind)
+            if await auth.person(session, anew=True) is None:
+                return refusal(401, "your session has ended", auth=auth.kind)
             raise
 
     return handle
 
 
-def _add_sessions(app: web.Application, door: Door, clock: Clock) -> None:
+def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> None:
     """How people come in, learn who they are, and leave."""
 
     async def enter(request: web.Request) -> web.StreamResponse:
@@ -125,7 +125,7 @@ def _add_sessions(app: web.Application, door: Door, clock: Clock) -> None:
         given = read_object(await request.read())
         if not all(isinstance(value, str) for value in given.values()):
             raise PermissionDenied("name and password are texts")
-        session = await door.enter(cast("Mapping[str, str]", given), request.remote or "")
+        session = await auth.enter(cast("Mapping[str, str]", given), request.remote or "")
         response = answer({})
         response.set_cookie(
             cookie(request), session, httponly=True, samesite="Strict", secure=request.secure, path="/"
@@ -133,14 +133,14 @@ def _add_sessions(app: web.Application, door: Door, clock: Clock) -> None:
         return response
 
     async def leave(request: web.Request) -> web.StreamResponse:
-        await door.leave(request.cookies.get(cookie(request), ""))
+        await auth.leave(request.cookies.get(cookie(request), ""))
         response = answer({})
         response.del_cookie(cookie(request), path="/")
         return response
 
     app.router.add_post("/api/session", enter)
     app.router.add_delete("/api/session", leave)
-    app.router.add_get("/api/session", _handler(Route("GET", "/api/session", _session), door, clock))
+    app.router.add_get("/api/session", _handler(Route("GET", "/api/session", _session), auth, clock))
 
 
 async def _session(call: Call) -> web.StreamResponse:
@@ -156,7 +156,7 @@ async def _session(call: Call) -> web.StreamResponse:
             },
             "node": info.node_id,
             "version": info.version,
-            "door": call.door.kind,
+            "auth": call.auth.kind,
         }
     )
 

@@ -16,7 +16,7 @@ from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.concurrency import end
 from pyswarm.errors import Invalid, PyswarmError
-from web.door import Door, Person, Role
+from web.auth import Authenticator, Person, Role
 
 log = logging.getLogger(__name__)
 
@@ -34,13 +34,13 @@ class Call:
 
     request: web.Request
     person: Person
-    door: Door
+    auth: Authenticator
     clock: Clock
 
     @property
     def client(self) -> Client:
         """The control API, as the person who asks."""
-        return self.door.client(self.person)
+        return self.auth.client(self.person)
 
     def part(self, name: str) -> str:
         """A part of the path: `id` of `/api/services/{id}`."""

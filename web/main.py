@@ -25,7 +25,7 @@ from pyswarm.errors import Fatal
 from pyswarm.limits import raise_file_limit
 from pyswarm.nodeconfig import NodeConfig
 from web.app import application, serving
-from web.password_door import PasswordDoor
+from web.password_auth import PasswordAuth
 
 log = logging.getLogger(__name__)
 
@@ -105,7 +105,7 @@ async def serve(config: NodeConfig, control: str, listening: socket.socket) -> N
     """Serve until nobody comes any more, or SIGTERM."""
     clock, certificate = SystemClock(), Certificate(config)
     async with Client(control) as client:
-        app = application(PasswordDoor(client, clock), clock, anywhere)
+        app = application(PasswordAuth(client, clock), clock, anywhere)
         silent = Silent(app)
         runner = await serving(app)
         try:

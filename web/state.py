@@ -13,21 +13,21 @@ from pyswarm.api import EventMessage
 from pyswarm.clock import Clock
 from pyswarm.concurrency import beside
 from pyswarm.errors import PermissionDenied, Unavailable
+from web.auth import Authenticator, Person
 from web.call import Call, Route
-from web.door import Door, Person
 from web.watch import INVITED, Watch
 
 
 class Watches:
     """One stream of events for all who see the same."""
 
-    def __init__(self, door: Door, clock: Clock) -> None:
-        self._door = door
+    def __init__(self, auth: Authenticator, clock: Clock) -> None:
+        self._auth = auth
         self._clock = clock
         self._watches: dict[Hashable, Watch] = {}
 
     def of(self, person: Person) -> Watch:
-        key, client = self._door.view(person)
+        key, client = self._auth.view(person)
         if key not in self._watches:
             self._watches = {each: watch for each, watch in self._watches.items() if not watch.idle}
             self._watches[key] = Watch(client, self._clock)
@@ -49,11 +49,11 @@ def invite(app: web.Application, person: Person) -> None:
     app[KEY].of(person).begin(INVITED)
 
 
-def watching(door: Door, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
+def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
     """For the application's life."""
 
     async def living(app: web.Application) -> AsyncIterator[None]:
-        app[KEY] = watches = Watches(door, clock)
+        app[KEY] = watches = Watches(auth, clock)
         yield
         await watches.close()
 
@@ -62,7 +62,7 @@ def watching(door: Door, clock: Clock) -> Callable[[web.Application], AsyncItera
 
 async def follow(call: Call) -> web.StreamResponse:
     """For as long as they may see it: the watch is not theirs alone, so the managers cannot end it for one."""
-    person = await call.door.anew(call.person)
+    person = await call.auth.anew(call.person)
     if person is None:
         raise PermissionDenied(CHANGED)
     watch = call.request.app[KEY].of(person)
@@ -87,7 +87,7 @@ async def _changed(call: Call, person: Person) -> None:
         try:
             async with aclosing(events) as changes:
                 async for _ in changes:
-                    if await call.door.anew(person) != person:
+                    if await call.auth.anew(person) != person:
                         return
         except PermissionDenied:
             return

@@ -90,7 +90,7 @@ async def looking(page):
 async def test_the_cluster_is_followed_for_who_was_invited_until_he_does_not_come(tmp_path, monkeypatch):
     monkeypatch.setattr(state, "INVITED", 0.2)
     async with page_over(tmp_path, NODE, signed_in=False) as page:
-        app, owner = page.http.server.app, page.door.owner
+        app, owner = page.http.server.app, page.auth.owner
         watch = app[state.KEY].of(owner)
         assert watch.idle
         state.invite(app, owner)

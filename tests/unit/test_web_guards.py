@@ -13,8 +13,8 @@ from web import guards
 
 async def test_a_token_lets_one_browser_in(tmp_path):
     async with page_over(tmp_path, signed_in=False) as page:
-        assert (await page("GET", "/api/session", status=401))["door"] == "token"
-        token = page.door.token()
+        assert (await page("GET", "/api/session", status=401))["auth"] == "token"
+        token = page.auth.token()
         await page("POST", "/api/session", {"token": "x" + token}, status=403)
         async with page.http.post(
             "/api/session", json={"token": token}, headers={"Origin": page.origin}
@@ -29,8 +29,8 @@ async def test_a_token_lets_one_browser_in(tmp_path):
 
 async def test_a_new_token_replaces_the_one_before(tmp_path):
     async with page_over(tmp_path, signed_in=False) as page:
-        former = page.door.token()
-        page.door.token()
+        former = page.auth.token()
+        page.auth.token()
         await page("POST", "/api/session", {"token": former}, status=403)
 
 

@@ -16,7 +16,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.objects import Object
 from tests.unit.cli_manager import CliManager
 from web.app import application
-from web.door import TokenDoor
+from web.auth import TokenAuth
 
 
 @dataclass
@@ -25,7 +25,7 @@ class Page:
 
     manager: CliManager
     http: TestClient[Any, Any]
-    door: TokenDoor
+    auth: TokenAuth
 
     @property
     def origin(self) -> str:
@@ -51,10 +51,10 @@ async def page_over(
     """The page of a manager that knows `objects`; `live` runs its reconcilers too."""
     with CliManager(directory, live=live, objects=objects) as manager:
         async with Client.local(directory / "pyswarm.sock") as client:
-            door = TokenDoor(client, "ann")
-            server = TestServer(application(door, SystemClock()))
+            auth = TokenAuth(client, "ann")
+            server = TestServer(application(auth, SystemClock()))
             async with TestClient(server) as http:
-                page = Page(manager, http, door)
+                page = Page(manager, http, auth)
                 if signed_in:
-                    await page("POST", "/api/session", {"token": door.token()})
+                    await page("POST", "/api/session", {"token": auth.token()})
                 yield page

@@ -30,7 +30,7 @@ async function begin() {
   try {
     Object.assign(session, await ask("GET", "/api/session"));
   } catch (error) {
-    return outside(error.status === 401 ? "" : error.message, error.more?.door);
+    return outside(error.status === 401 ? "" : error.message, error.more?.auth);
   }
   sessionStorage.removeItem("tries");
   document.body.classList.add("in");
@@ -40,13 +40,13 @@ async function begin() {
 }
 
 /** For who is not signed in. */
-function outside(reason, door = "token") {
+function outside(reason, auth = "token") {
   cluster.stop();
   document.body.classList.remove("in");
   render(document.getElementById("top"), []);
   render(document.getElementById("menu"), []);
   const main = document.getElementById("main");
-  if (door === "password") {
+  if (auth === "password") {
     import("./signin.js").then(({ signIn }) => render(main, signIn(reason, begin)));
     return;
   }
@@ -66,7 +66,7 @@ function outside(reason, door = "token") {
 addEventListener("signedout", (event) => {
   if (session.person) {
     session.person = null;
-    outside("Your session has ended.", event.detail.door);
+    outside("Your session has ended.", event.detail.auth);
   }
 });
 
@@ -78,9 +78,9 @@ function frame() {
     h("span", { class: "grow" }),
     h("button", { class: "search", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
     h("button", { class: "round", onclick: turn, "aria-label": isDark() ? "Light colours" : "Dark colours", title: isDark() ? "Light colours" : "Dark colours" }, icon(isDark() ? "sun" : "moon")),
-    session.door === "password" &&
+    session.auth === "password" &&
       h("button", { class: "round", onclick: password, "aria-label": "Change your password", title: "Change your password" }, icon("secrets")),
-    session.door === "password" &&
+    session.auth === "password" &&
       h("button", { class: "round", onclick: leave, "aria-label": `Sign out ${session.person.name}`, title: `Sign out ${session.person.name}` }, icon("leave")),
   ]);
   const shown = views.filter((view) => view.menu && (!view.needs || may(view.needs)));

@@ -20,9 +20,9 @@ from pyswarm.roles import grants
 from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceSpec, TaskSpec
 from tests.unit.cli_manager import CliManager
 from web.app import application
-from web.door import highest
+from web.auth import highest
 from web.main import Silent, anywhere
-from web.password_door import PasswordDoor
+from web.password_auth import PasswordAuth
 
 PASSWORD = "correct horse"
 
@@ -45,7 +45,7 @@ async def page(directory):
                 spec = ServiceSpec(name=f"{stack}_web", labels={STACK_LABEL: stack}, task=task)
                 await client.create(spec, resolve_image="never")
             clock = SystemClock()
-            server = TestServer(application(PasswordDoor(client, clock), clock, anywhere))
+            server = TestServer(application(PasswordAuth(client, clock), clock, anywhere))
             async with TestClient(server) as http:
                 origin = str(http.make_url("/")).rstrip("/")
 

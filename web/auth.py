@@ -36,7 +36,7 @@ def highest(grants: Sequence[Grant]) -> tuple[Role, tuple[str, ...]]:
     return role, () if "" in stacks else tuple(sorted(stacks))
 
 
-class Door(Protocol):
+class Authenticator(Protocol):
     """Lets people in, and speaks with the managers for them."""
 
     @property
@@ -70,7 +70,7 @@ class Door(Protocol):
         ...
 
 
-class TokenDoor:
+class TokenAuth:
     """For whoever runs `pyswarm ui`: the token that it prints lets one browser in, which may then do what the command
     line may."""
 
@@ -89,7 +89,7 @@ class TokenDoor:
         return next(iter(self._tokens))
 
     async def enter(self, given: Mapping[str, str], source: str = "") -> str:
-        """See Door."""
+        """See Authenticator."""
         del source
         token = given.get("token", "")
         if token not in self._tokens:

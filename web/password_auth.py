@@ -1,4 +1,4 @@
-"""The door of the page that managers serve: people sign in with the name and password that the cluster knows.
+"""The sign-in of the page that managers serve: people sign in with the name and password that the cluster knows.
 
 The managers keep the sessions, and judge every request by them: so a session outlives this process, holds on every
 manager, and ends for all of them at once.
@@ -15,7 +15,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant
 from pyswarm.rpc import Peer
-from web.door import Person, highest
+from web.auth import Person, highest
 
 FRESH = 5.0
 """Seconds for which is remembered who somebody is. What they may do is the managers' to say in any case."""
@@ -29,8 +29,8 @@ class SignedIn(Person):
     grants: tuple[Grant, ...] = ()
 
 
-class PasswordDoor:
-    """See `web.door.Door`."""
+class PasswordAuth:
+    """See `web.auth.Authenticator`."""
 
     kind: Literal["token", "password"] = "password"
 
