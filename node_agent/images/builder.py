@@ -8,7 +8,7 @@ import subprocess
 import tarfile
 import tempfile
 from collections.abc import Awaitable, Callable, Collection, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -83,8 +83,10 @@ class Builder:
             tempfile.TemporaryDirectory(dir=self._buildah.tmp, prefix="build-") as work,
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
+            _short(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
         ):
             environment = self._buildah.trusting(self._insecure_names(request, made.text), Path(work))
+            environment["TMPDIR"] = str(tmp)
             id_file = Path(work) / "iid"
             argv = [
                 "build",
@@ -204,6 +206,15 @@ class Builder:
         with tempfile.TemporaryDirectory(dir=self._buildah.tmp, prefix="commit-") as empty:
             text = "\n".join((f"FROM {base}", *instructions, ""))
             return await self.build(BuildImage(context=empty, dockerfile_inline=text), lambda line: None)
+
+
+@contextmanager
+def _short(directory: Path) -> Generator[Path]:
+    """A short way to a directory: buildah makes sockets for SSH agents below it, whose paths have 107 bytes at most."""
+    with tempfile.TemporaryDirectory(dir="/run", prefix="pyswarm-build-") as place:
+        link = Path(place) / "tmp"
+        link.symlink_to(directory)
+        yield link
 
 
 def _dockerfile(request: BuildImage) -> str | None:
