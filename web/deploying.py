@@ -37,7 +37,7 @@ MOST_BYTES = 4 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class DeployRequest:
+class Submission:
     """What the browser sent: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve"}`."""
 
     stack: str
@@ -48,7 +48,7 @@ class DeployRequest:
     """Whether the images' digests are asked for."""
 
 
-def read(body: Mapping[str, Any]) -> DeployRequest:
+def read(body: Mapping[str, Any]) -> Submission:
     """Raises Invalid."""
     files = body.get("files")
     if not isinstance(files, dict) or not files:
@@ -61,7 +61,7 @@ def read(body: Mapping[str, Any]) -> DeployRequest:
     main = body.get("main") or next(iter(found))
     if main not in found:
         raise Invalid(f"{main} is not among the files")
-    return DeployRequest(
+    return Submission(
         str(body.get("stack") or ""), main, found, bool(body.get("prune")), bool(body.get("resolve", True))
     )
 
@@ -105,7 +105,7 @@ class Loaded:
         }
 
 
-def load(given: DeployRequest) -> Loaded:
+def load(given: Submission) -> Loaded:
     """The same passes as `pyswarm stack deploy` runs, on these files alone."""
     from compose import start
     from compose.deployment import specs_of
@@ -197,7 +197,7 @@ async def check(call: Call) -> web.StreamResponse:
     return answer(found.told)
 
 
-async def _good(call: Call) -> tuple[DeployRequest, Loaded, StackSpecs]:
+async def _good(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
     """The stack's specs. Raises Invalid with all that is wrong."""
     given = read(await call.body())
     check_name(given.stack)
