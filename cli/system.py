@@ -157,7 +157,7 @@ async def prune(
     asked = await image.unused(client, everything, chosen)
     answers = [("Images", await nodes.ask(client, asked, node=each.id)) for each in await nodes.ready(client)]
     if volumes:
-        answers.append(("Volumes", await prune_volumes(client, chosen, named=False)))
+        answers.append(("Volumes", await prune_volumes(client, chosen, named=False, trying=failures.kept)))
     for kind, answer in answers:
         pruning.tell(kind, answer["deleted"])
     reclaimed = sum(answer["reclaimed"] for _, answer in answers)

@@ -340,6 +340,8 @@ async def prune(app: App, client: Client, everything: bool, filters: tuple[str, 
     kind = "all" if everything else "anonymous"
     if not pruning.confirmed(f"{kind} local volumes not used by at least one container.", force):
         return
-    done = await prune_volumes(client, chosen, named=everything)
+    failures = inspection.Failures()
+    done = await prune_volumes(client, chosen, named=everything, trying=failures.kept)
     pruning.tell("Volumes", done["deleted"])
     click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")
+    failures.finish()

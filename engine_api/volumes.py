@@ -121,7 +121,9 @@ async def prune(call: Call) -> web.Response:
     pairs = call.filters()
     everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
     meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
-    pruned = await volumes.prune(call.client, meant, named=everything)
+    pruned = await volumes.prune(
+        call.client, meant, named=everything, trying=lambda: suppress(Conflict, NotFound)
+    )
     return answer({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
 
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -95,13 +95,15 @@ async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
     return removed
 
 
-async def prune(client: Client, chosen: Chosen, *, named: bool) -> Pruned:
+async def prune(
+    client: Client, chosen: Chosen, *, named: bool, trying: Callable[[], AbstractContextManager[object]]
+) -> Pruned:
     """Remove the chosen volumes that nothing uses, with what the nodes have of them: those without a name, and with
-    `named` the others too."""
+    `named` the others too. `trying` stands round each removal, for what the managers refuse."""
     deleted: list[str] = []
     for volume in await client.volumes([("dangling", "true")]):
         if (named or ANONYMOUS in volume.spec.labels) and chosen.takes(volume.spec.labels, 0):
-            with suppress(Conflict, NotFound):
+            with trying():
                 await client.remove("volume", volume.id)
                 deleted.append(volume.spec.name)
     # A node that has nothing of a service just now may still hold the volume that the service waits for.

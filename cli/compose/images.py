@@ -177,7 +177,7 @@ async def build(
     from cli.image import build_args as arguments
     from compose.builds import in_order
 
-    for each in in_order(specs.builds):
+    for each in in_order(build_all_services(specs.builds)):
         asked = replace(
             each,
             args={**each.args, **arguments(build_args)},

@@ -865,3 +865,13 @@ def test_events_of_the_past_are_told_however_slowly_they_come(swarm, monkeypatch
     monkeypatch.setattr("pyswarm.client.QUIET", 0.0)
     monkeypatch.setattr("pyswarm.client.REPLAY", 3600.0)
     assert "name=earlier" in swarm("events", "--since", "10m", "--until", "0s").stdout
+
+
+def test_a_prune_tells_what_the_managers_refuse(swarm, monkeypatch):
+    async def refuse(*arguments):
+        raise Conflict("volume old is in use by now")
+
+    swarm("volume", "create", "old")
+    swarm.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
+    monkeypatch.setattr("pyswarm.client.Client.remove", refuse)
+    assert "in use by now" in swarm("volume", "prune", "-af", code=1).stderr
