@@ -60,7 +60,10 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     ones (on paused nodes) get nothing new, but what is on its way there counts."""
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
-        if not held_up(context.service) or not _can_go_on(context, slots, resting, status):
+        if not held_up(context.service):
+            return
+        if not _can_go_on(context, slots, resting, status):
+            _make_room(context, slots)
             return
         status = _resume(context, status)
     todo = [slot for slot in slots if _outdated(context, slot)]

@@ -215,8 +215,10 @@ class Scheduler:
         self, view: View, key: Key, request: Request, task: Task, plan: Plan, now: float
     ) -> bool:
         """Whether the slot has waited for the node of its volumes for as long as its service says; asks again
-        when it will have."""
+        when it will have. A volume that moves, or comes from its backup, is waited for however long that takes."""
         if not task.slot_volumes or not request.volumes:
+            return False
+        if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
             return False
         service = view.get(Service, task.service_id)
         patience = service.spec.volumes_move_after if service is not None else None

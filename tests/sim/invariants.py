@@ -130,6 +130,8 @@ def check_step(
         if isinstance(new, Task):
             _placed_well(old if isinstance(old, Task) else None, new, after)
             _placed_by_its_volumes(old if isinstance(old, Task) else None, new, before, after)
+        if isinstance(old, Volume) and isinstance(new, Volume) and old.move and new.move:
+            require(old.node_id == new.node_id, f"volume {new.spec.name} changed its home while it moves")
     by_service = after.by_service()
     for service in _touched(after, changed):
         tasks = by_service.get(service.id, [])

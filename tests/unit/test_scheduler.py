@@ -15,7 +15,7 @@ from manager.scheduler.scheduler import (
     REASON_REFRESH,
     Scheduler,
 )
-from pyswarm.objects import SLOT_OF_LABEL, Meta, Node, NodeState, Service, Task, TaskState, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Meta, Node, NodeState, Service, Task, TaskState, Volume, VolumeMove
 from pyswarm.specs import (
     ContainerSpec,
     DeviceMapping,
@@ -613,6 +613,19 @@ def test_a_slot_leaves_its_volumes_once_its_policy_says_so() -> None:
     volume = rounds.view.get(Volume, "v")
     assert volume is not None
     assert volume.node_id == "b"
+
+
+@pytest.mark.parametrize("snapshot", ["", "latest"])
+def test_a_slot_never_leaves_a_volume_that_is_on_its_way(snapshot: str) -> None:
+    rounds = start(node("a"), node("b"))
+    db = stateful(move_after=30.0)
+    move = VolumeMove(to="b", group="v", phase="finishing", snapshot=snapshot)
+    volume = Volume(id="v", spec=VolumeSpec(name="data.1"), node_id="a", move=move)
+    rounds.put(volume, db, *slot_tasks(db, 1))
+    rounds.advance(600.0)
+    assert rounds.per_node(db) == {}
+    rounds.put(replace(volume, node_id="b", move=None))
+    assert rounds.per_node(db) == {"b": 1}
 
 
 def test_a_bound_volume_decides_the_node() -> None:
