@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from cli.table import Layout, label_method, row
 from pyswarm import human
-from pyswarm.counts import ServiceCounts, counts_of
+from pyswarm.counts import ServiceCounts
 from pyswarm.gotemplate import Struct
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from pyswarm.waiting import hindrance
@@ -72,9 +72,8 @@ def replicas(service: Service, counts: ServiceCounts) -> str:
     return f"{text} (max {most} per node)" if most and mode.kind == "replicated" else text
 
 
-def services(found: Sequence[Service], tasks: Iterable[Task]) -> list[Struct]:
+def services(found: Sequence[Service], counts: Mapping[str, ServiceCounts]) -> list[Struct]:
     """Rows of `service ls` and `stack services`, in natural order of names."""
-    counts = counts_of(found, tasks)
     ordered = sorted(found, key=lambda each: (human.natural(each.spec.name), each.id))
     return [
         row(

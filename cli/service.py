@@ -72,16 +72,8 @@ async def converge(
 async def list_services(app: App, client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List services."""
     del app
-    found = await client.services(values.filters(filters))
-    tasks = [] if quiet else await tasks_of(client, found, bool(filters))
-    click.echo(formatted(rows.services(found, tasks), rows.SERVICES, format, quiet), nl=False)
-
-
-async def tasks_of(client: Client, services: Sequence[Service], few: bool) -> Sequence[Any]:
-    """The tasks of the services: asked for by service when they are `few`, else all at once."""
-    if few and not services:
-        return ()
-    return await client.tasks([("service", each.id) for each in services] if few else [])
+    found, counts = await client.counted(values.filters(filters))
+    click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
 
 
 @service.command()

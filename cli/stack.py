@@ -29,6 +29,7 @@ from cli.removal import until_gone
 from cli.service import converge, show_tasks
 from cli.table import Layout, formatted, row
 from pyswarm.api import DeployRequest
+from pyswarm.counts import counts_of
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.node_commands import BuildImage, build_secret
 from pyswarm.objects import Service
@@ -406,7 +407,9 @@ async def services(
         warn(f"Nothing found in stack: {name}")  # which is no error: docker's `stack ps` alone has it as one
         return
     tasks = [] if quiet else await client.tasks([("label", f"{STACK_LABEL}={name}")])
-    click.echo(formatted(rows.services(found, tasks), rows.SERVICES, format, quiet), nl=False)
+    click.echo(
+        formatted(rows.services(found, counts_of(found, tasks)), rows.SERVICES, format, quiet), nl=False
+    )
 
 
 @stack.command()

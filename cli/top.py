@@ -19,6 +19,7 @@ from cli.compose.stats import CLEAR, PAUSE, Shares
 from cli.lazy import GoCommand
 from cli.table import Layout, formatted, row
 from pyswarm import human
+from pyswarm.counts import counts_of
 from pyswarm.gotemplate import Struct
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState
 
@@ -106,7 +107,7 @@ class Watch:
                     use.tasks += 1
                     self._add(use, seen.get(id), task)
         first = formatted([_node(each, by_node[each.id]) for each in nodes], NODES)
-        listed = {each["Name"]: each for each in rows.services(services, tasks)}
+        listed = {each["Name"]: each for each in rows.services(services, counts_of(services, tasks))}
         order = sorted(services, key=lambda each: (-by_service[each.id].cpu, each.spec.name))
         room = max(3, height - first.count("\n") - 4)
         shown = [

@@ -10,6 +10,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, cast
 
 from aiohttp import web
@@ -58,7 +59,7 @@ class Call:
         if CLIENT not in self.request:
             person = caller(self.request)
             own = self.backend.client
-            self.request[CLIENT] = own.speaking_for(person) if person is not None else own
+            self.request[CLIENT] = _speaking_for(own, person) if person is not None else own
         return self.request[CLIENT]
 
     async def need_administrator(self, what: str) -> None:
@@ -164,6 +165,12 @@ class Call:
         if not isinstance(found, dict):
             raise Invalid(f"{header} must hold a JSON object: see `docker login`")
         return cast("Mapping[str, Any]", found)
+
+
+@lru_cache(maxsize=64)
+def _speaking_for(own: Client, person: Peer) -> Client:
+    """The same one for all of a person's requests: what was answered to it is remembered by it."""
+    return own.speaking_for(person)
 
 
 def caller(request: web.Request) -> Peer | None:

@@ -10,7 +10,8 @@ from aiohttp import web
 
 from engine_api.call import Call, Route, answer
 from engine_api.containers import view
-from engine_api.containers.look import images_of, with_size
+from engine_api.containers.listing import with_size
+from engine_api.containers.look import images_of
 from engine_api.containers.view import containers
 from pyswarm import nodes
 from pyswarm.errors import Invalid
@@ -44,7 +45,7 @@ async def df(call: Call) -> web.Response:
         now = call.backend.clock.now()
         found["Containers"] = [
             with_size(
-                view.summary(each, now, networks, images),
+                view.summary(each, each.described(now), networks, images),
                 sizes.get(each.id, 0),
                 images,
             )

@@ -21,7 +21,10 @@ from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import PyswarmError
 from pyswarm.node_commands import ReadFiles, WriteFiles
 
-CHUNK = 1 << 20
+CHUNK = 256 << 10
+"""Bytes that are handed on at a time: less wakes the other side too often, more leaves the processor's cache."""
+BUFFER = 1 << 20
+"""Bytes that a socket holds, so that neither side waits for the other."""
 
 
 async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bool:
@@ -44,6 +47,9 @@ async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bo
 
 async def _send_on(call: Call, response: web.StreamResponse, connection: socket.socket) -> None:
     loop = asyncio.get_running_loop()
+    client = call.request.get_extra_info("socket")
+    if client is not None and client.family == socket.AF_UNIX:  # TCP's buffers grow by themselves
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
     while data := await loop.sock_recv(connection, CHUNK):
         if not response.prepared:
             await response.prepare(call.request)
@@ -68,14 +74,17 @@ async def write(call: Call, asked: WriteFiles) -> bool:
 async def _feed(call: Call, coming: asyncio.Future[socket.socket]) -> None:
     loop = asyncio.get_running_loop()
     with await coming as connection, suppress(ConnectionError):  # it has given up, and the agent says why
-        async for piece in call.request.content.iter_any():
-            await loop.sock_sendall(connection, piece)
+        try:
+            while True:
+                await loop.sock_sendall(connection, await call.request.content.readexactly(CHUNK))
+        except asyncio.IncompleteReadError as end:
+            await loop.sock_sendall(connection, end.partial)
 
 
 async def _accepted(listening: socket.socket) -> socket.socket:
     connection, _ = await asyncio.get_running_loop().sock_accept(listening)
     for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
-        connection.setsockopt(socket.SOL_SOCKET, option, CHUNK)
+        connection.setsockopt(socket.SOL_SOCKET, option, BUFFER)
     return connection
 
 

@@ -9,8 +9,10 @@ from aiohttp import web
 from engine_api import logs, structs
 from engine_api.call import Call, Route, answer, done
 from engine_api.containers.host_config import DEFAULT_NETWORK
+from engine_api.lists import Entries, answer_of
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import both
+from pyswarm.counts import ServiceCounts
 from pyswarm.names import random_name
 from pyswarm.objects import Service
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
@@ -18,12 +20,22 @@ from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
 
 async def ls(call: Call) -> web.Response:
     """Without those that are containers to docker's users."""
-    listed, usual = await both(call.client.services(call.filters()), _usual(call))
-    found = [_seen(each, usual) for each in listed if not each.spec.standalone]
-    if not call.flag("status"):
-        return answer([structs.service(each) for each in found])
-    counts = structs.counts_of(found, await call.client.tasks() if found else ())
-    return answer([structs.service(each, counts=counts[each.id]) for each in found])
+    (listed, counts), usual = await both(call.client.counted(call.filters()), _usual(call))
+    status = call.flag("status")
+    return answer_of(
+        _TOLD.of(each.id, each, usual, counts[each.id] if status else None)
+        for each in listed
+        if not each.spec.standalone
+    )
+
+
+def _entry(
+    service: Service, usual: tuple[NetworkAttachmentSpec, ...], counts: ServiceCounts | None
+) -> object:
+    return structs.service(_seen(service, usual), counts=counts)
+
+
+_TOLD = Entries(_entry)
 
 
 async def inspect(call: Call) -> web.Response:

@@ -80,6 +80,7 @@ class Controller:
         fence: Fence | None = None,
         confirm: Callable[[], Awaitable[None]] | None = None,
         set_forward: Callable[[Transaction, float], None] | None = None,
+        one_member: Callable[[], bool] = bool,
     ) -> None:
         """`confirm` makes sure that the fence holds still (`Leadership.confirm`). `set_forward` changes what has to
         last for a while, when the clock has left out so many seconds of it."""
@@ -88,6 +89,8 @@ class Controller:
         self._clock = clock
         self._fence = fence
         self._confirm = confirm
+        self._one_member = one_member
+        """`Leadership.one_member`"""
         self._planner = Planner(state, reconcilers)
         self._inbox: deque[_Request[Any]] = deque()
         self._wakeup = asyncio.Event()
@@ -128,8 +131,10 @@ class Controller:
     async def read_latest(self, question: Callable[[View], T]) -> T:
         """As `read`, and linearizable: no other manager had the lead when this was asked, and has written what is not
         known here. A manager that was held up past its lease does not answer from memory. Raises Unavailable."""
-        answer = await self.read(question)
-        if self._confirm is not None:
+        answer, alone = await self.read(
+            lambda view: (question(view), self._one_member() and _one_manager(view))
+        )
+        if self._confirm is not None and not alone:
             await self._confirm()
         return answer
 
@@ -438,3 +443,8 @@ def _refreshed(state: State, written: _Final, result: Any) -> Any:  # Any: mutat
 def _fail(request: _Request[Any], error: Exception) -> None:
     if not request.done.done():
         request.done.set_exception(error)
+
+
+def _one_manager(view: View) -> bool:
+    """Whether no other member of the store can be on its way: the leader writes a node down as a manager first."""
+    return sum("manager" in (n.role, n.spec.role) or n.manager_status is not None for n in view.nodes()) == 1

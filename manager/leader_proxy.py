@@ -139,7 +139,8 @@ class LeaderProxy:
 
     async def _target(self, method: Method, peer: Peer) -> object | None:
         """The local handler, or None when the call is to be forwarded."""
-        await _within(ELECTION_WAIT, self._known)
+        if not self._known.is_set():
+            await _within(ELECTION_WAIT, self._known)
         if self._handler is not None:
             return self._handler
         if self._address is None:

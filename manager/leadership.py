@@ -118,7 +118,14 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     rooms = tuple(timed(room, {"plan": _span(room)}) for room in rooms)
     store = timed(context.store, {"commit": "store"})
     controller = Controller(
-        store, State(context.ids), rooms, context.clock, leadership.fence, leadership.confirm, still_down
+        store,
+        State(context.ids),
+        rooms,
+        context.clock,
+        leadership.fence,
+        leadership.confirm,
+        still_down,
+        leadership.one_member,
     )
     broker = LogBroker(context.ids)
     tracker = timed(Tracker(), {"collect": "assignments", "changed": "assignments"})

@@ -77,6 +77,7 @@ class Files:
             raise Invalid(f"there is no socket {name!r} for files")
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2 * CHUNK)
             connection.connect(str(self._engine_socket.with_name(name)))
         except OSError as error:
             connection.close()

@@ -43,8 +43,8 @@ _KINDS = (
 _FLAGS = ((stat.S_ISUID, 1 << 23), (stat.S_ISGID, 1 << 22), (stat.S_ISVTX, 1 << 20))
 
 
-_WIDE: Mapping[str, Any] = {"bufsize": 1 << 20, "copybufsize": 1 << 20}
-"""Bytes that tarfile reads and writes at a time."""
+_WIDE: Mapping[str, Any] = {"bufsize": 1 << 17, "copybufsize": 1 << 17}
+"""Bytes that tarfile reads and writes at a time. It copies them twice, which is cheap in the processor's cache."""
 
 
 class Refused(Exception):

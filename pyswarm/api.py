@@ -93,6 +93,17 @@ class ListRequest(Message):
     after: str | None = None
     """`ListResponse.next` of the page before, "" for the first one. None: everything at once, which fails where it is
     more than a message holds."""
+    counted: bool = False
+    """Services: with `ListResponse.counts`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskCounts(Message):
+    """A service's tasks, as `pyswarm.counts` counts them."""
+
+    running: int = 0
+    desired: int = 0
+    completed: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,6 +120,8 @@ class ListResponse(Message):
     revision: int = 0
     next: str = ""
     """Where the next page begins; "" at the end."""
+    counts: tuple[TaskCounts, ...] = ()
+    """Of each of `services`, where that was asked for. A manager of 0.1 sends none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -54,6 +54,7 @@ from pyswarm.api import (
     UnlockRequest,
     UpdateRequest,
 )
+from pyswarm.counts import ServiceCounts, counts_of
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import (
     Cluster,
@@ -200,11 +201,28 @@ class Client:
         return replace(page, **{f"{kind}s": tuple(found)})
 
     async def page(
-        self, kind: Kind, filters: Sequence[tuple[str, str]] = (), after: str = ""
+        self, kind: Kind, filters: Sequence[tuple[str, str]] = (), after: str = "", *, counted: bool = False
     ) -> ListResponse:
         """A part of that list: the first, or the one that another names as `next`."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
-        return await self._stub.unary("Control.List", ListRequest(kind=kind, filters=pairs, after=after))
+        request = ListRequest(kind=kind, filters=pairs, after=after, counted=counted)
+        return await self._stub.unary("Control.List", request)
+
+    async def counted(
+        self, filters: Sequence[tuple[str, str]] = ()
+    ) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
+        """Services, and by their ids how many of their tasks run."""
+        pages = [await self.page("service", filters, counted=True)]
+        while pages[-1].next:
+            pages.append(await self.page("service", filters, pages[-1].next, counted=True))
+        found = [each for page in pages for each in page.services]
+        counts = [each for page in pages for each in page.counts]
+        if len(counts) != len(found):  # an older manager leads
+            return found, counts_of(found, await self.tasks())
+        return found, {
+            each.id: ServiceCounts(its.running, its.desired, its.completed)
+            for each, its in zip(found, counts, strict=True)
+        }
 
     async def services(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Service, ...]:
         return (await self.list("service", filters)).services

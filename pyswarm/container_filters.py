@@ -120,7 +120,7 @@ _MATCHERS: Mapping[str, Callable[[Traits, str], bool]] = {
     "status": lambda found, value: found.state == value,
     "volume": lambda found, value: value in found.mounts,
 }
-_PLACES = ("before", "since")
+PLACES = ("before", "since")
 """Those that name another container."""
 _VALUES: Mapping[str, Sequence[str]] = {
     "status": STATES,
@@ -135,7 +135,7 @@ _VALUES: Mapping[str, Sequence[str]] = {
 def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
     """Raise Invalid for a key that containers cannot be filtered by, and for a value that it cannot have. `more` are
     keys that somebody else answers."""
-    known = (*_MATCHERS, *_PLACES, *more)
+    known = (*_MATCHERS, *PLACES, *more)
     for key, value in pairs:
         if key not in known:
             raise Invalid(f"invalid filter '{key}': one of {', '.join(sorted(set(known)))}")
@@ -154,13 +154,14 @@ def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tu
     or `since` names."""
     every = [(each, traits(each)) for each in found]
     for key, value in pairs:
-        if key in _PLACES:
+        if key in PLACES:
             at = _position([of for _, of in every], value)
             every = every[:at] if key == "since" else every[at + 1 :]
-    return [each for each, of in every if _passes(of, pairs)]
+    return [each for each, of in every if passes(of, pairs)]
 
 
-def _passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
+def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
+    """Whether a container passes the filters, but for `PLACES`."""
     return all(
         (all if key == "label" else any)(
             _MATCHERS[key](found, value) for other, value in pairs if other == key
@@ -169,8 +170,13 @@ def _passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
     )
 
 
+def means(ref: str, found: Traits) -> bool:
+    """Whether `before` or `since` names this container."""
+    return found.id.startswith(ref) or ref.removeprefix("/") == found.name
+
+
 def _position(found: Sequence[Traits], ref: str) -> int:
     for index, each in enumerate(found):
-        if each.id.startswith(ref) or ref.removeprefix("/") == each.name:
+        if means(ref, each):
             return index
     raise NotFound(f"No such container: {ref}")

@@ -1,4 +1,4 @@
-"""Looking at containers: list, inspect, logs, figures, processes."""
+"""Looking at a container: inspect, logs, figures, processes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import json
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
-from typing import Any
 from weakref import WeakKeyDictionary
 
 from aiohttp import web
@@ -15,22 +14,20 @@ from aiohttp import web
 from engine_api import lasting, logs
 from engine_api.call import Call, Route, answer, begun
 from engine_api.containers import view
-from engine_api.containers.view import Container, containers
+from engine_api.containers.view import Container
 from engine_api.containers.watch import end
 from engine_api.deeds import in_container
 from engine_api.frames import MULTIPLEXED, RAW, framed
 from engine_api.structs.fields import Json
-from pyswarm import container_filters, nodes
+from pyswarm import nodes
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import Client, whole_lines
 from pyswarm.concurrency import beside, both, until_first
 from pyswarm.container_state import LIVE
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.node_commands import Changes, Health, InspectImage, Sizes, Stats, Top
+from pyswarm.node_commands import Changes, Health, InspectImage, Stats, Top
 from pyswarm.objects import ContainerStats, Node, Service, Task, TaskStatus
 
-OF_IMAGE = ("ancestor", "label")
-"""Filters that look at containers' images, too."""
 PAUSE = 1.0
 """Seconds between two looks at a container's figures."""
 
@@ -81,36 +78,7 @@ async def image_of(client: Client, container: Container) -> Json:
     return {}
 
 
-# ------------------------------------------------------------------------------------------- list, inspect
-
-
-async def ls(call: Call) -> web.Response:
-    client, pairs = call.client, call.filters()
-    container_filters.check(pairs)
-    services, tasks, known = await asyncio.gather(client.services(), client.tasks(), client.networks())
-    found = [each for each in containers(services, tasks) if not _leaving(each)]
-    networks = {each.id: each for each in known}
-    # Asking for images takes longer than all the rest.
-    images = await images_of(client, found) if {key for key, _ in pairs} & set(OF_IMAGE) else {}
-    if pairs:
-        found = container_filters.chosen(found, lambda each: view.traits(each, networks, images), pairs)
-    limit = call.number("limit")
-    if limit > 0:
-        found = found[:limit]
-    elif not call.flag("all") and not container_filters.any_state(pairs):
-        found = [each for each in found if each.state in LIVE]
-    images = images or await images_of(client, found)
-    now = call.backend.clock.now()
-    shown: Sequence[Mapping[str, Any]] = [
-        view.with_places(view.summary(each, now, networks, images), call.backend.config.state_dir)
-        for each in found
-    ]
-    return answer(await _with_sizes(client, found, shown, images) if call.flag("size") else shown)
-
-
-def _leaving(container: Container) -> bool:
-    """Ended, and about to be removed by itself."""
-    return container.auto_remove and container.state == "exited"
+# ------------------------------------------------------------------------------------------- inspect
 
 
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
@@ -139,26 +107,6 @@ async def _known(client: Client, image: str, node: str = "") -> Json:
             kept[image] = found
         return found
     return {}
-
-
-async def _with_sizes(
-    client: Client,
-    found: Sequence[Container],
-    shown: Sequence[Mapping[str, Any]],
-    images: Mapping[str, Json],
-) -> Sequence[Mapping[str, Any]]:
-    """With the bytes of the writable layers."""
-    sizes: dict[str, int] = {}
-    for node in dict.fromkeys(each.node for each in found):
-        with suppress(PyswarmError):
-            sizes |= await nodes.ask(client, Sizes(), node=node)
-    return [with_size(each, sizes.get(each["Id"], 0), images) for each in shown]
-
-
-def with_size(entry: Mapping[str, Any], written: int, images: Mapping[str, Json]) -> Mapping[str, Any]:
-    """An entry of the list with the bytes that its container wrote, and these and its image's together."""
-    below = next((int(each["Size"]) for each in images.values() if each["Id"] == entry["ImageID"]), 0)
-    return {**entry, "SizeRw": written, "SizeRootFs": written + below}
 
 
 async def inspect(call: Call) -> web.Response:
@@ -310,7 +258,6 @@ async def changes(call: Call) -> web.Response:
 
 
 ROUTES = (
-    Route("GET", "/containers/json", ls),
     Route("GET", "/containers/{id}/json", inspect),
     Route("GET", "/containers/{id}/logs", show_logs),
     Route("GET", "/containers/{id}/stats", stats),

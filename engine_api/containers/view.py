@@ -76,6 +76,10 @@ class Container:
     def state(self) -> State:
         return container_state.state(self.task, by_hand=self.service is not None, again=self.again)
 
+    def described(self, now: float) -> str:
+        """`Up 3 hours`"""
+        return container_state.described(self.task, now, by_hand=self.service is not None, again=self.again)
+
     @property
     def again(self) -> bool:
         """Whether it is started anew when it has ended: one made by hand, as its restart policy says."""
@@ -169,7 +173,7 @@ def traits(container: Container, networks: Mapping[str, Network], images: Mappin
 
 
 def summary(
-    container: Container, now: float, networks: Mapping[str, Network], images: Mapping[str, Json]
+    container: Container, status: str, networks: Mapping[str, Network], images: Mapping[str, Json]
 ) -> dict[str, Any]:
     """An entry of `GET /containers/json`. `networks` are by id, `images` what is known of them by `image_name`."""
     spec = container.spec.container
@@ -186,9 +190,7 @@ def summary(
         "Ports": ports(container),
         "Labels": {**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
         "State": container.state,
-        "Status": container_state.described(
-            container.task, now, by_hand=container.service is not None, again=container.again
-        ),
+        "Status": status,
         "HostConfig": {"NetworkMode": network_mode(container, attached)},
         "NetworkSettings": {"Networks": attached},
         "Mounts": [mount_point(each) for each in spec.mounts],

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from manager.state import View
-from pyswarm.api import Filter
+from pyswarm.api import Filter, TaskCounts
+from pyswarm.counts import count_tasks
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.labels import carries
 from pyswarm.names import did_you_mean
@@ -87,6 +88,9 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
     exact = view.get(kind, ref)
     if exact is not None and seen(exact) and not removed(exact):
         return exact
+    named = view.by_name(Service, ref) if kind == "service" else None
+    if named is not None and named.spec.name == ref and seen(named) and not removed(named):
+        return named
     everything = [each for each in objects(view, kind) if seen(each) and not removed(each)]
     for matches in (
         [o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)],
@@ -294,12 +298,16 @@ _ALL = ("label", "node.label")
 def matches(obj: Object, kind: Kind, filters: Sequence[Filter], view: View) -> bool:
     """Whether an object passes every key of the filters: by any of the values given for the key, and by all of
     them for labels."""
+    return _passing(kind, filters, view)(obj)
+
+
+def _passing(kind: Kind, filters: Sequence[Filter], view: View) -> Callable[[Object], bool]:
     check_filters(kind, filters)
     by_key: dict[str, list[str]] = {}
     for item in filters:
         by_key.setdefault(item.key, []).append(item.value)
     table = _FILTERS[kind]
-    return all(
+    return lambda obj: all(
         (all if key in _ALL else any)(table[key](obj, value, view) for value in values)
         for key, values in by_key.items()
     )
@@ -328,9 +336,21 @@ def check_filters(kind: Kind, filters: Sequence[Filter]) -> None:
 
 def select(view: View, kind: Kind, filters: Sequence[Filter]) -> list[Object]:
     """The objects that pass, removed ones too, in the order in which people expect them."""
-    check_filters(kind, filters)
-    found: Iterable[Object] = (o for o in objects(view, kind) if matches(o, kind, filters, view))
-    return sorted(found, key=_order)
+    found = _candidates(view, kind, filters)
+    return sorted(filter(_passing(kind, filters, view), found) if filters else found, key=_order)
+
+
+def _candidates(view: View, kind: Kind, filters: Sequence[Filter]) -> Sequence[Object]:
+    """All that can pass: the tasks of services that are named by their ids are known without a look at the others."""
+    ids = {each.value for each in filters if kind == "task" and each.key == "service"}
+    if ids and all(view.get(Service, id) and not view.by_name(Service, id) for id in ids):
+        return [task for id in ids for task in view.tasks_of_service(id)]
+    return objects(view, kind)
+
+
+def counts(view: View, service: Service) -> TaskCounts:
+    found = count_tasks(service, [*view.tasks_of_service(service.id)])
+    return TaskCounts(running=found.running, desired=found.desired, completed=found.completed)
 
 
 PAGE = 5_000

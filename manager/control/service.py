@@ -215,15 +215,19 @@ class Control:
         kind = query.kind_named(request.kind)
         filters = query.here(request.filters, self._own.node_id)
 
-        def select(view: View) -> Sequence[Object]:
+        def listed(view: View) -> ListResponse:
             seen = self._access(view, peer).sees
-            return [o for o in query.select(view, kind, filters) if seen(o) and not query.removed(o)]
+            selected = [o for o in query.select(view, kind, filters) if seen(o) and not query.removed(o)]
+            part, following = query.page(selected, kind, request.after)
+            counted = [o for o in part if isinstance(o, Service)] if request.counted else ()
+            return ListResponse(
+                **{f"{kind}s": tuple(map(blanked, part))},  # pyright: ignore[reportArgumentType]
+                revision=self._controller.state.revision,
+                next=following,
+                counts=tuple(query.counts(view, each) for each in counted),
+            )
 
-        selected = await self._controller.read_latest(select)
-        selected, following = query.page(selected, kind, request.after)
-        found = tuple(blanked(o) for o in selected)
-        revision = self._controller.state.revision
-        return ListResponse(**{f"{kind}s": found, "revision": revision, "next": following})  # pyright: ignore[reportArgumentType]
+        return await self._controller.read_latest(listed)
 
     async def get(self, request: GetRequest, peer: Peer) -> ObjectBox:
         kind = query.kind_named(request.kind)

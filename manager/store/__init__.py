@@ -151,6 +151,10 @@ class Leadership(Protocol):
         the store, whose only writer it is, was the newest. Raises Deposed, or Unavailable where nobody answers."""
         ...
 
+    def one_member(self) -> bool:
+        """Whether the store had a single member when that was last seen."""
+        ...
+
     async def outlast(self, silence: float) -> None:
         """Hold the lead for that many seconds (more in a large store) without a sign of life from now on: the longer,
         the more rarely it gives one, and the later others take over. Waits while the store cannot be reached. Raises

@@ -313,7 +313,7 @@ class EtcdStore:
                 if fence is not None:
                     lease.watch_over(self._gone(fence))
                     lease.tend(self._fit(fence, lease, ttl))
-                    yield _EtcdLeadership(fence, lease, self._confirm)
+                    yield _EtcdLeadership(fence, lease, self._confirm, self._client)
                     return
             finally:
                 await lease.drop()
@@ -640,9 +640,14 @@ class _EtcdLeadership:
     they have asked."""
 
     def __init__(
-        self, fence: Fence, lease: _Lease, confirm: Callable[[Fence], Coroutine[None, None, None]]
+        self,
+        fence: Fence,
+        lease: _Lease,
+        confirm: Callable[[Fence], Coroutine[None, None, None]],
+        client: EtcdClient,
     ) -> None:
         self.fence = fence
+        self.one_member = client.one_member
         self._lease = lease
         self._confirm = confirm
         self._asked: asyncio.Task[None] | None = None

@@ -321,11 +321,14 @@ class EtcdClient:
 
         return await self._sent(send, repeatable, timeout)
 
+    def one_member(self) -> bool:
+        return len(self._addresses) == 1
+
     async def read(self, request: pb.RangeRequest) -> pb.RangeResponse:
         """What the store holds now, whatever has happened to its members. After a pause or a change of their leader,
         etcd before 3.4.42 and 3.5.28 may answer a linearizable read with something old (etcd issue 20418). So where
         there are several, an entry goes through Raft's log, and the member that has applied it is read."""
-        if len(self._addresses) == 1:
+        if self.one_member():
             return await self.call(RANGE, request, repeatable=True)
         applied = pb.RangeRequest()
         applied.CopyFrom(request)

@@ -365,6 +365,9 @@ class _MemoryLeadership:
     async def confirm(self) -> None:
         await self._store.commit((), self.fence)
 
+    def one_member(self) -> bool:
+        return False
+
     async def outlast(self, silence: float) -> None:
         await self.confirm()
         self._entry.ttl = silence

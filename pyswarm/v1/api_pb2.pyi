@@ -58,17 +58,29 @@ class Filter(_message.Message):
     def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
 
 class ListRequest(_message.Message):
-    __slots__ = ("kind", "filters", "after")
+    __slots__ = ("kind", "filters", "after", "counted")
     KIND_FIELD_NUMBER: _ClassVar[int]
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     AFTER_FIELD_NUMBER: _ClassVar[int]
+    COUNTED_FIELD_NUMBER: _ClassVar[int]
     kind: str
     filters: _containers.RepeatedCompositeFieldContainer[Filter]
     after: str
-    def __init__(self, kind: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[str] = ...) -> None: ...
+    counted: bool
+    def __init__(self, kind: _Optional[str] = ..., filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., after: _Optional[str] = ..., counted: _Optional[bool] = ...) -> None: ...
+
+class TaskCounts(_message.Message):
+    __slots__ = ("running", "desired", "completed")
+    RUNNING_FIELD_NUMBER: _ClassVar[int]
+    DESIRED_FIELD_NUMBER: _ClassVar[int]
+    COMPLETED_FIELD_NUMBER: _ClassVar[int]
+    running: int
+    desired: int
+    completed: int
+    def __init__(self, running: _Optional[int] = ..., desired: _Optional[int] = ..., completed: _Optional[int] = ...) -> None: ...
 
 class ListResponse(_message.Message):
-    __slots__ = ("services", "tasks", "nodes", "networks", "volumes", "secrets", "configs", "revision", "next")
+    __slots__ = ("services", "tasks", "nodes", "networks", "volumes", "secrets", "configs", "revision", "next", "counts")
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODES_FIELD_NUMBER: _ClassVar[int]
@@ -78,6 +90,7 @@ class ListResponse(_message.Message):
     CONFIGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Service]
     tasks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Task]
     nodes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Node]
@@ -87,7 +100,8 @@ class ListResponse(_message.Message):
     configs: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Config]
     revision: int
     next: str
-    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.Service, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.Network, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.Volume, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., revision: _Optional[int] = ..., next: _Optional[str] = ...) -> None: ...
+    counts: _containers.RepeatedCompositeFieldContainer[TaskCounts]
+    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.Service, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[_objects_pb2.Task, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[_objects_pb2.Node, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.Network, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.Volume, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., revision: _Optional[int] = ..., next: _Optional[str] = ..., counts: _Optional[_Iterable[_Union[TaskCounts, _Mapping]]] = ...) -> None: ...
 
 class GetRequest(_message.Message):
     __slots__ = ("kind", "ref")

@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -15,7 +16,8 @@ from manager.state import State
 from manager.store import Deposed, Leadership, Put
 from manager.store.etcd import EtcdStore
 from pyswarm.clock import SeededIds, SystemClock
-from pyswarm.objects import Task
+from pyswarm.objects import ManagerStatus, Node, Task
+from pyswarm.specs import NodeSpec
 from tests.etcd_rig import Group, new_root
 from tests.store_contract import task, within
 
@@ -36,7 +38,13 @@ async def store(tmp_path: Path) -> AsyncGenerator[EtcdStore, None]:
 @asynccontextmanager
 async def controlling(store: EtcdStore, leadership: Leadership) -> AsyncGenerator[Controller, None]:
     controller = Controller(
-        store, State(SeededIds(1)), (), SystemClock(), leadership.fence, leadership.confirm
+        store,
+        State(SeededIds(1)),
+        (),
+        SystemClock(),
+        leadership.fence,
+        leadership.confirm,
+        one_member=leadership.one_member,
     )
     work = asyncio.create_task(controller.run())
     try:
@@ -69,6 +77,25 @@ async def test_a_deposed_leader_does_not_answer_from_memory(store: EtcdStore) ->
             with pytest.raises(Deposed):
                 await controller.submit(lambda tx: tx.view.get(Task, "t1"))
             await within(first.lost())
+
+
+@pytest.mark.parametrize(
+    ("other", "one_member", "asks"),
+    [
+        (Node(id="b"), True, False),
+        (Node(id="b"), False, True),  # removed by force, and still in etcd
+        (Node(id="b", spec=NodeSpec(role="manager")), True, True),  # promoted
+        (Node(id="b", manager_status=ManagerStatus()), True, True),  # demoted
+    ],
+)
+async def test_only_the_only_manager_reads_without_asking(store, other, one_member, asks) -> None:
+    async with store.campaign("first", LONG) as first:
+        await store.commit([Put(Node(id="a", role="manager")), Put(other)], first.fence)
+        assert first.one_member()
+        first.confirm, first.one_member = AsyncMock(wraps=first.confirm), lambda: one_member
+        async with controlling(store, first) as controller:
+            await controller.read_latest(lambda view: None)
+            assert first.confirm.called == asks
 
 
 async def test_those_who_ask_together_share_a_question_that_is_put_after_they_have_asked(

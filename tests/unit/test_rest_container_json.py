@@ -88,7 +88,9 @@ def _ended(code: int) -> Task:
 
 
 def _summary(container: Container) -> dict[str, Any]:
-    return view.summary(container, NOW, {"net1": NET}, {TASK.spec.container.image: IMAGE})
+    return view.summary(
+        container, container.described(NOW), {"net1": NET}, {TASK.spec.container.image: IMAGE}
+    )
 
 
 def test_a_task_is_called_and_labelled_as_swarm_does_it() -> None:

@@ -9,12 +9,15 @@ import tarfile
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from engine_api.frames import framed
 from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import NotFound, Unavailable
+from pyswarm.objects import Task, TaskState, TaskStatus
+from pyswarm.rpc import Peer
 from tests.unit.cli_manager import PlayedControl
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import Rest, rest_over
@@ -190,3 +193,41 @@ async def test_who_is_attached_hears_the_rest_under_the_next_leader(
         async with rest.http.post(f"/containers/{task['Id']}/attach?stream=1&stdout=1") as response:
             heard = await response.read()
     assert heard == framed("stdout", b"one\ntw") + framed("stdout", b"o\n") + framed("stdout", b"three\n")
+
+
+async def test_a_list_of_containers_is_the_same_in_parts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        _answers(rest, image_inspect=IMAGE)
+        for name in ("c3", "c1", "c4", "c2"):
+            await rest("POST", f"/containers/create?name={name}", WEB, 201)
+
+        async def names(query: str, **filters: list[str]) -> list[str]:
+            return [each["Names"][0] for each in await rest("GET", f"/containers/json?{query}", **filters)]
+
+        whole = await names("all=1")
+        assert len(whole) > 6 and whole[:4] == ["/c2", "/c4", "/c1", "/c3"]
+        monkeypatch.setattr("manager.control.query.PAGE", 3)
+        monkeypatch.setattr("engine_api.lists.IN_MEMORY", 2)
+        assert await names("all=1") == whole
+        assert await names("limit=4") == whole[:4]
+        assert await names("all=1", before=["c4"], since=[whole[6]]) == whole[2:6]
+        await rest("GET", "/containers/json", status=404, before=["nobody"])
+        async with rest.http.get("/containers/json?all=1") as response:
+            assert response.headers["Transfer-Encoding"] == "chunked"
+        await rest("POST", "/containers/c2/rename?name=c5", status=204)
+        assert await names("limit=1") == ["/c5"]
+
+
+async def test_an_image_is_asked_for_once_for_each_person(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ask = AsyncMock(return_value=IMAGE)
+    monkeypatch.setattr("pyswarm.nodes.ask", ask)
+    task = Task(id="t" * 25, status=TaskStatus(state=TaskState.RUNNING, container_id="t", image_id="abc"))
+    async with rest_over(tmp_path, task) as rest:
+        for person, asked in (("ann", 1), ("ann", 1), ("bob", 2)):
+            monkeypatch.setattr("engine_api.call.caller", lambda request, by=person: Peer("admin", by=by))
+            await rest("GET", "/containers/json")
+            assert ask.call_count == asked

@@ -14,7 +14,7 @@ import pytest
 from engine_api import logs
 from engine_api.frames import framed
 from pyswarm import pki
-from pyswarm.api import LogMessage
+from pyswarm.api import ListRequest, LogMessage
 from pyswarm.objects import Cluster, Network, Node, RootCA, Secret, Service
 from pyswarm.specs import NetworkSpec, ServiceMode, ServiceSpec
 from tests.unit.docker_engine import world
@@ -227,3 +227,17 @@ async def test_who_signs_is_told_as_docker_does(tmp_path: Path) -> None:
         subject = base64.b64decode(told["CertIssuerSubject"])
         assert subject == pki.load_certificates(root)[0].subject.public_bytes()
         assert base64.b64decode(told["CertIssuerPublicKey"])
+
+
+async def test_the_manager_counts_tasks_or_else_its_client(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("manager.control.query.PAGE", 2)
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        with monkeypatch.context() as patch:
+            patch.delattr("pyswarm.client.Client.tasks")
+            counted = await rest("GET", "/services?status=true")
+        assert len(counted) > 2 and any(each["ServiceStatus"]["RunningTasks"] for each in counted)
+        # A manager of 0.1 does not know the field.
+        monkeypatch.setattr("pyswarm.client.ListRequest", lambda counted, **rest: ListRequest(**rest))
+        assert await rest("GET", "/services?status=true") == counted

@@ -1,0 +1,135 @@
+"""`docker ps`: the list of containers, in memory that does not grow with the cluster's tasks."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Any
+
+from aiohttp import web
+
+from engine_api.call import Call, Route
+from engine_api.containers import view
+from engine_api.containers.look import images_of
+from engine_api.containers.view import Container, containers
+from engine_api.lists import Entries, Place, Sorted, sent_in_parts
+from engine_api.structs.fields import Json
+from pyswarm import container_filters, nodes
+from pyswarm.api import ListResponse
+from pyswarm.client import Client
+from pyswarm.concurrency import both
+from pyswarm.container_state import LIVE
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.node_commands import Sizes
+from pyswarm.objects import Network, Service, Task
+
+OF_IMAGE = ("ancestor", "label")
+"""Filters that look at containers' images, too."""
+
+
+async def ls(call: Call) -> web.StreamResponse:
+    client, choice, sizes = call.client, _Choice(call), dict[str, Mapping[str, int]]()
+    (services, first), known = await both(both(client.services(), client.page("task")), client.networks())
+    networks, now, sized = {each.id: each for each in known}, call.backend.clock.now(), call.flag("size")
+    with closing(Sorted()) as entries:
+        async for part in _in_parts(client, services, first):
+            # Asking for images takes longer than all the rest.
+            images = await images_of(client, part) if choice.by_image else {}
+            found = [each for each in part if choice.takes(each, networks, images)]
+            images = images or await images_of(client, found)
+            for each in found:
+                written = await _written(client, each, sizes) if sized else None
+                sources = each, each.described(now), networks, images, call.backend.config.state_dir, written
+                entries.add(_place(each), _TOLD.of(each.id, *sources))
+        return await sent_in_parts(call, choice.among(entries))
+
+
+async def _in_parts(
+    client: Client, services: Sequence[Service], page: ListResponse
+) -> AsyncIterator[Sequence[Container]]:
+    """The containers of each page of tasks; with the last one those made by hand, whose runs may be on several."""
+    by_hand = {each.id for each in services if each.spec.standalone}
+    runs: list[Task] = []
+    while page.next:
+        runs += (task for task in page.tasks if task.service_id in by_hand)
+        yield containers((), (task for task in page.tasks if task.service_id not in by_hand))
+        page = await client.page("task", (), page.next)
+    yield containers(services, (*runs, *page.tasks))
+
+
+def _place(container: Container) -> Place:
+    return -container.created, container.id
+
+
+class _Choice:
+    """Which containers are asked for. It is shown all of them, in any order."""
+
+    def __init__(self, call: Call) -> None:
+        self._pairs = call.filters()
+        container_filters.check(self._pairs)
+        self._limit = max(call.number("limit"), 0) or None
+        self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
+        self._named = [pair for pair in self._pairs if pair[0] in container_filters.PLACES]
+        self._places: dict[str, Place] = {}
+        self.by_image = any(key in OF_IMAGE for key, _ in self._pairs)
+
+    def takes(
+        self, container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]
+    ) -> bool:
+        state = container.state
+        if container.auto_remove and state == "exited":
+            return False
+        if self._pairs:
+            traits, place = view.traits(container, networks, images), _place(container)
+            for _, ref in self._named:
+                if container_filters.means(ref, traits):
+                    self._places[ref] = min(place, self._places.get(ref, place))
+            if not container_filters.passes(traits, self._pairs):
+                return False
+        return self._all or state in LIVE
+
+    def among(self, taken: Sorted) -> Iterator[bytes]:
+        """What `before`, `since` and the limit leave. Raises NotFound for a container that they name."""
+        for _, ref in self._named:
+            if ref not in self._places:
+                raise NotFound(f"No such container: {ref}")
+        first = max(
+            (self._places[ref] for key, ref in self._named if key == "before"), default=(-math.inf, "")
+        )
+        last = min((self._places[ref] for key, ref in self._named if key == "since"), default=(math.inf, ""))
+        return islice((entry for place, entry in taken if first < place < last), self._limit)
+
+
+async def _written(client: Client, container: Container, known: dict[str, Mapping[str, int]]) -> int:
+    """Bytes of its writable layer. Each node is asked once, and its answer kept in `known`."""
+    if container.node not in known:
+        known[container.node] = {}
+        with suppress(PyswarmError):
+            known[container.node] = await nodes.ask(client, Sizes(), node=container.node)
+    return known[container.node].get(container.id, 0)
+
+
+def _entry(
+    container: Container,
+    status: str,
+    networks: Mapping[str, Network],
+    images: Mapping[str, Json],
+    state_dir: str,
+    written: int | None,
+) -> object:
+    entry = view.with_places(view.summary(container, status, networks, images), state_dir)
+    return entry if written is None else with_size(entry, written, images)
+
+
+_TOLD = Entries(_entry)
+
+
+def with_size(entry: Mapping[str, Any], written: int, images: Mapping[str, Json]) -> Mapping[str, Any]:
+    """An entry of the list with the bytes that its container wrote, and these and its image's together."""
+    below = next((int(each["Size"]) for each in images.values() if each["Id"] == entry["ImageID"]), 0)
+    return {**entry, "SizeRw": written, "SizeRootFs": written + below}
+
+
+ROUTES = (Route("GET", "/containers/json", ls),)
