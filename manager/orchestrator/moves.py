@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
+from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.homes import roams
 from manager.scheduler.usage import Usage
@@ -26,6 +27,7 @@ from pyswarm.objects import (
     MovePhase,
     Node,
     NodeState,
+    Service,
     Task,
     TaskState,
     Volume,
@@ -240,11 +242,20 @@ def _refuge(view: View, volumes: Sequence[Volume], home: Node) -> str:
 
 def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
     """The nodes that can take everybody who has one of the volumes, those with the fewest tasks first."""
-    tasks = {t.id: t for v in volumes for t in users(view, v.spec.name, home.id) if live(t)}
+    tasks = {t.id: _successor(view, t) for v in volumes for t in users(view, v.spec.name, home.id) if live(t)}
     nodes = sorted(
         (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
     )
     return (node for node in nodes if _takes_all(view, node, list(tasks.values())))
+
+
+def _successor(view: View, task: Task) -> Task:
+    """What starts on the other node: a task of the service's present spec, which may ask for more."""
+    service = view.get(Service, task.service_id)
+    if service is None or task.spec_version == service.spec_version:
+        return task
+    new = blank_task(view, service, slot=task.slot, node_id="")
+    return replace(task, spec=new.spec, endpoint=new.endpoint)
 
 
 def _takes_all(view: View, node: Node, tasks: Sequence[Task]) -> bool:

@@ -143,7 +143,7 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
             not wanted(task) and task.status.state < TaskState.ASSIGNED
         ):
             plan.delete(task)
-        elif not alive(task.status.state):
+        elif not alive(task.status.state) and not _proves_completion(task, tasks):
             history.append(task)
     newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     limit = view.cluster.spec.task_history_limit if view.cluster is not None else DEFAULT_HISTORY
@@ -154,3 +154,13 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
     past = sorted((t for t in history if t is not newest), key=lambda t: (ended_at(t), age_order(t)))
     for task in past[: max(0, len(past) - limit)]:
         plan.delete(task)
+
+
+def _proves_completion(task: Task, slot: Iterable[Task]) -> bool:
+    """Whether a job's slot would be done again without this record: its node was held for lost, and a later task of the
+    same run was stopped when it came back with the work done."""
+    return (
+        task.job_iteration is not None
+        and task.status.state == TaskState.COMPLETE
+        and any(t.job_iteration == task.job_iteration and age_order(t) > age_order(task) for t in slot)
+    )

@@ -188,6 +188,8 @@ def _hand_over(context: ServiceContext, slot: Slot) -> None:
     best = next((t for t in reversed(clean) if running(t)), None)
     if best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
+    elif context.alone and any(map(holds_resources, clean)):
+        keep = clean  # scaled to one while an update started first
     else:
         old = next((t for t in reversed(tasks) if running(t)), None)
         keep = [*clean, *([old] if old is not None else [])] or tasks[-1:]

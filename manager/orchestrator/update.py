@@ -16,7 +16,7 @@ rollback puts the previous spec in place and sets `rollback_started`.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from manager.orchestrator.room import Room
@@ -322,7 +322,8 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
     _say_alone(context)
     start_first, room, obstacle = _start_first(context), Room(context), ""
     started = 0
-    for slot in sorted(todo, key=_most_broken_first):
+    turns = sorted(todo, key=_most_broken_first) if places else []
+    for slot in _placeless_last(turns, room) if start_first else turns:
         if started == places:
             break
         if reason := _obstacle(context, room, slot, start_first):
@@ -332,6 +333,17 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
         started += 1
     _say_obstacle(context, obstacle)
     return "" if started else obstacle
+
+
+def _placeless_last(slots: Sequence[Slot], room: Room) -> Iterator[Slot]:
+    """A start-first task that fits nowhere stays in flight, and would keep the slots behind it waiting."""
+    last: list[Slot] = []
+    for slot in slots:
+        if any(map(running, slot.live)) and room.without(slot):
+            last.append(slot)
+        else:
+            yield slot
+    yield from last
 
 
 def _obstacle(context: ServiceContext, room: Room, slot: Slot, start_first: bool) -> str:
@@ -398,10 +410,10 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
     for slot in slots:
         heir = _waits_beside(context, slot)
         old = [t for t in slot.live if running(t)]
-        if heir is None or not old or not room.beside(slot):
+        if heir is None or not old:
             continue
         late = heir.rollout == "failed"
-        if room.without(slot) or (late and (made or any(map(_coming, slots)))):
+        if not room.beside(slot) or room.without(slot) or (late and (made or any(map(_coming, slots)))):
             context.wake_at(context.service_key, context.now + PAUSED_LOOK)
             continue
         _say_stop_first(context, heir.status.err)

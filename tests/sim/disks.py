@@ -67,7 +67,9 @@ class Disks:
         service = self.world().services.get(task.service_id)
         if service is None or service.spec.mode.kind != "replicated":
             return
-        if service.replicas > 1 and not task.slot_volumes:
+        # A task that was told to start before the service was scaled to one cannot be called back in time.
+        before = service.previous_spec if task.spec_version < service.spec_version else None
+        if max(service.replicas, before.mode.replicas if before else 0) > 1 and not task.slot_volumes:
             return
         for other in self.running().get(node_id, ()):
             if (other.service_id, other.slot) == (task.service_id, task.slot) and other.id != task.id:

@@ -308,12 +308,17 @@ def _counts(service: Service, tasks: list[Task], world: World) -> None:
 def _history(service: Service, tasks: list[Task], world: World) -> None:
     limit = world.cluster.spec.task_history_limit if world.cluster else 5
     ended = Counter(slot_of(t) for t in tasks if not alive(t.status.state))
+    ended -= Counter(slot_of(t) for t in tasks if _completed_though_replaced(t))
     for slot, count in ended.items():
         require(count <= limit + 1, f"{count} ended tasks are kept in {slot}")
     for task in tasks:
         gone = not alive(task.status.state) or task.status.state < TaskState.ASSIGNED
         require(not (gone and task.desired_state == TaskState.REMOVE), "a removed task is kept: {}", task)
     del service
+
+
+def _completed_though_replaced(task: Task) -> bool:
+    return task.job_iteration is not None and task.status.state == TaskState.COMPLETE and not wanted(task)
 
 
 def _nothing_on_bad_nodes(world: World) -> None:
@@ -529,6 +534,8 @@ def _dependencies(changed: Mapping[str, tuple[Object | None, Object | None]], af
             mates = [t for t in (*after.tasks.values(), *were) if t.service_id == other.id]
             if dep.condition == "service_completed_successfully":
                 met = any(t.status.state == TaskState.COMPLETE for t in mates)
+                # A cron job's next run was due: the task has completed and left the history in this commit.
+                met = met or bool(other.spec.cron and any(live(t) and t.id not in after.tasks for t in mates))
             else:
                 met = any(running(t) and wanted(t) for t in mates)
                 if dep.condition == "service_started":

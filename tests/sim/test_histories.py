@@ -27,6 +27,19 @@ def test_histories_keep_the_promises(first: int) -> None:
         assert outcome.commits > 10
 
 
+RARE = {
+    506199: "a slot has waited long enough to leave its volume, which is on its way",
+    605949: "a lost node has completed a job's slot whose history is full",
+    611771: "another task takes the place that a paused update was waiting for",
+}
+
+
+@pytest.mark.parametrize("seed", RARE)
+def test_rare_histories(seed: int) -> None:
+    outcome = play(seed)
+    assert outcome.error is None, f"{RARE[seed]}\n{outcome.story()}"
+
+
 def test_a_seed_is_one_history() -> None:
     one, other = play(3), play(3)
     assert one.log == other.log
