@@ -43,7 +43,10 @@ class _Checker:
         value = mapping(node)
         said = any(_said(value.get(key)) for key in ("image", "build", "provider"))
         if not said and path not in self._mistaken:
-            self._report.error('needs "image" or "build"', path, node.pos)
+            empty = (
+                f": {image.via} is empty" if (image := value.get("image")) is not None and image.via else ""
+            )
+            self._report.error(f'needs "image" or "build"{empty}', path, node.pos)
         self._networks_of(value, path)
         self._references(value, path)
         self._depends(name, value, path)

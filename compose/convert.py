@@ -653,9 +653,10 @@ class _Converter:
             if volume.external:
                 outside.add(name)
                 continue
-            if any("{{" in text for text in (name, *volume.driver_opts.values())):
-                continue  # one for each task: nodes make them by what the mounts say
             driver = Driver(name=volume.driver or "local", options=volume.driver_opts)
+            if any("{{" in text for text in (name, *volume.driver_opts.values())):
+                verdict.check_volume(key, VolumeSpec(name="each", driver=driver), self._project, self._report)
+                continue  # one for each task: nodes make them by what the mounts say
             labels = {**volume.labels, **self._labels}
             made.append(parts.volume(volume.pyswarm, name, labels, driver))
             verdict.check_volume(key, made[-1], self._project, self._report)

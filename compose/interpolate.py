@@ -63,7 +63,7 @@ class Substitution:
         if following == "{":
             end = closing_brace(template, dollar)
             if end < 0:
-                raise _malformed(template)
+                raise _malformed(template, "close ${ with }, or ")
             return self._braced(template, template[dollar + 2 : end], depth), end + 1
         name = _NAME.match(template, dollar + 1)
         if name is None:
@@ -100,9 +100,9 @@ class Substitution:
         )
 
 
-def _malformed(template: str) -> TemplateError:
+def _malformed(template: str, first: str = "") -> TemplateError:
     shown = template if len(template) <= 80 else template[:77] + "..."
-    return TemplateError(f'invalid interpolation "{shown}": write $$ for a dollar sign')
+    return TemplateError(f'invalid interpolation "{shown}": {first}write $$ for a dollar sign')
 
 
 def closing_brace(template: str, dollar: int) -> int:

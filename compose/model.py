@@ -421,6 +421,18 @@ _REMOVED = {
     "dockerfile": 'write "build.dockerfile"',
     "volume_driver": 'write "driver" under the top-level "volumes"',
     "cpu_quota_period": 'write "cpu_period"',
+    **{
+        key: f'write "deploy.{key}"'
+        for key in (
+            "endpoint_mode",
+            "placement",
+            "replicas",
+            "resources",
+            "restart_policy",
+            "rollback_config",
+            "update_config",
+        )
+    },
 }
 
 

@@ -220,7 +220,8 @@ class _Printer:
             entries: dict[str, object] = {}
             for key, child in value.items():
                 outside = extension or key.startswith("x-")
-                if outside or not (_left_out(key, child.value) or _no_pause(within, key, child.value)):
+                kept = outside or within in _OWN_KEYS
+                if kept or not (_left_out(key, child.value) or _no_pause(within, key, child.value)):
                     entries[key] = self._plain(child, outside, key)
             return entries
         if isinstance(value, list):
@@ -250,6 +251,10 @@ _COLLECTIONS = frozenset(
     )
 )
 """Mappings that say nothing when they are empty; of the others it matters that they are there."""
+
+
+_OWN_KEYS = _COLLECTIONS | {"annotations", "storage_opt", "sysctls"}
+"""Mappings whose keys are the user's: each entry says something, be it 0, or be its name that of an attribute."""
 
 
 def _left_out(key: str, value: object) -> bool:

@@ -454,6 +454,9 @@ class Obj(Shape[A]):
 
     def _unknown(self, node: Node, key: str, path: str, report: Report) -> None:
         advice = self._deprecated.get(key)
+        entry = node.get(key)
+        if not path and entry is not None and any(entry.get(each) is not None for each in ("image", "build")):
+            advice = advice or 'services stand under "services:"'
         hint = f": {advice}" if advice else "" if report.full else near_miss(key, tuple(self.fields))
         report.error(f'unknown key "{shown(key)}"{hint}', path, node.key_position(key))
 

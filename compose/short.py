@@ -156,7 +156,7 @@ def unknown_volume_options(text: str) -> list[str]:
     sections = _split_volume(text)
     if len(sections) != 3:
         return []
-    known = {"ro", "rw", "nocopy", "z", "Z", *_PROPAGATIONS}
+    known = {"ro", "rw", "nocopy", "z", "Z", "cached", "delegated", "consistent", *_PROPAGATIONS}
     return [option for option in sections[2].split(",") if option not in known]
 
 

@@ -548,6 +548,10 @@ def test_what_would_leave_a_container_without_protection_is_refused(
             "services: {a: {image: x, volumes: ['data:/d']}}\nvolumes: {data: {driver: rexray}}",
             "2 volumes.data: driver: 'rexray' is not installed: use local",
         ),
+        (
+            "services: {a: {image: x, volumes: ['data:/d']}}\nvolumes: {data: {driver: ebs, name: 'v{{.Task.Slot}}'}}",
+            "2 volumes.data: driver: 'ebs' is not installed: use local",
+        ),
     ],
 )
 def test_what_the_managers_would_refuse_is_told_at_its_line(stack: Convert, text: str, expected: str) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
+import yaml
 
 from compose.errors import ComposeErrors
 from compose.load import find_files, list_variables, load_project, load_template
@@ -468,3 +469,34 @@ def test_the_yaml_form_leaves_out_what_older_readers_refuse(tmp_path: Path) -> N
     assert "ipam" not in text
     assert "resources" not in text
     assert '"command": null' in render(project.canonical(), "json")
+
+
+@pytest.mark.parametrize(
+    ("text", "way_out"),
+    [
+        ("web: {image: x}", 'services stand under "services:"'),
+        ("services: {a: {image: x, update_config: {}}}", 'write "deploy.update_config"'),
+        ("services: {a: {image: '${TAG'}}", "close ${ with }"),
+        ("services: {a: {image: '${IMAGE}'}}", "${IMAGE} is empty"),
+    ],
+)
+def test_common_mistakes_are_told_their_way_out(tmp_path: Path, text: str, way_out: str) -> None:
+    assert way_out in "\n".join(_problems(tmp_path, {"compose.yml": text}))
+
+
+def test_consistency_in_a_short_volume_is_no_mistake(tmp_path: Path) -> None:
+    assert not _load(
+        tmp_path, {"compose.yml": "services: {a: {image: x, volumes: ['.:/a:cached']}}"}
+    ).warnings
+
+
+def test_a_zero_under_a_key_of_the_user_is_printed(tmp_path: Path) -> None:
+    text = "services: {a: {image: x, ulimits: {core: 0}, environment: {size: 0}, labels: {rate: '0'}}}"
+    shown = yaml.safe_load(render(_load(tmp_path, {"compose.yml": text}).canonical(), "yaml"))["services"][
+        "a"
+    ]
+    assert [shown.get(key) for key in ("ulimits", "environment", "labels")] == [
+        {"core": 0},
+        {"size": "0"},
+        {"rate": "0"},
+    ]

@@ -6,6 +6,7 @@ attributes/credential_spec: docker compose leaves out a config that only credent
 attributes/depends_on_optional_missing: the specification only warns when a dependency with required false is not there; docker compose refuses its own output for profiles
 attributes/interpolation_keys: docker compose doubles dollar signs in keys too, which are not interpolated when read back
 attributes/models: docker compose leaves the top-level models out of its JSON, though the services refer to them
+attributes/name_empty: a name that is empty counts as none, and we print the one that it gets; docker compose prints no name
 attributes/networks_long: docker compose drops ipam.options, which the specification has
 stacks/gitlab: docker compose prints a ulimit of 0 as {}
 hard/model1: docker compose leaves the top-level models out of its JSON, though the services refer to them
