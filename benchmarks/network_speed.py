@@ -14,14 +14,14 @@ import socket
 import statistics
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import dnslib
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, report, waited
+from benchmarks.recovery import SERVICE, Cluster, DockerSwarm, Pyswarm, waited
 from node_agent.network import namespaces, netlink
 
 _TALK = Path(__file__).parent / "talk.py"
@@ -68,15 +68,28 @@ def _pair(cluster: Cluster) -> Iterator[Callable[[float], dict[str, float]]]:
             process.kill()
 
 
-def _medians(found: Sequence[dict[str, float]]) -> dict[str, float]:
-    return {name: statistics.median(each[name] for each in found) for name in found[0]}
+def _report(figures: Mapping[str, Sequence[dict[str, float]]]) -> None:
+    """Medians; and ours over the peer's within each round, whose quartiles tell how sure the ratio is."""
+    print(
+        f"{'':28}"
+        + "".join(f"{title:>14}" for title in figures)
+        + "   ratio (quartiles)" * (len(figures) > 1)
+    )
+    for name in next(iter(figures.values()))[0]:
+        sides = [[each[name] for each in found] for found in figures.values()]
+        line = f"{name:28}" + "".join(f"{statistics.median(side):>14.2f}" for side in sides)
+        if len(sides) > 1:
+            ratios = sorted(ours / theirs for ours, theirs in zip(*sides, strict=True))
+            low, middle, high = (ratios[len(ratios) * quarter // 4] for quarter in (1, 2, 3))
+            line += f"{middle:>8.2f} ({low:.2f} to {high:.2f})"
+        print(line)
 
 
 def main() -> None:
     options = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     options.add_argument("--peer", action="store_true", help="beside a real Docker Swarm")
-    options.add_argument("--rounds", type=int, default=5)
-    options.add_argument("--seconds", type=float, default=1.0, help="for each kind of work in each round")
+    options.add_argument("--rounds", type=int, default=101)
+    options.add_argument("--seconds", type=float, default=0.15, help="for each kind of work in each round")
     given = options.parse_args()
     figures: dict[str, list[dict[str, float]]] = {}
     with contextlib.ExitStack() as stack:
@@ -87,7 +100,7 @@ def main() -> None:
         for _ in range(given.rounds):
             for title, measure in pairs.items():
                 figures.setdefault(title, []).append(measure(given.seconds))
-    report({title: _medians(found) for title, found in figures.items()}, {}, unit="")
+    _report(figures)
 
 
 if __name__ == "__main__":

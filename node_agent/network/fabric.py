@@ -22,6 +22,7 @@ from node_agent.network.fabric_changes import (
     FAMILY_TABLE,
     FAMILY_TABLE6,
     alias_changes,
+    any_lost,
     bare,
     network_changes,
     peer_rule,
@@ -322,9 +323,11 @@ class Fabric:
         """Both tables from nothing, each in one transaction: connections notice nothing."""
         base = nft.fabric_base(self.node.fabric_address, self.node.host_address)
         rules = whole_ruleset(state) if state.networks else merge([self._local.rules])
-        self._inside.nft.run(nft.replace(FAMILY_TABLE, base, rules))
         rules6 = merge([*(plan.rules6 for plan in state.networks.values()), state.ports.fabric6])
-        self._inside.nft.run(nft.replace(FAMILY_TABLE6, nft.fabric6_base(), rules6))
+        for table, fixed, parts in ((FAMILY_TABLE, base, rules), (FAMILY_TABLE6, nft.fabric6_base(), rules6)):
+            self._inside.nft.run(
+                nft.replace(table, fixed, parts) + nft.refusing(table, False, any_lost(state))
+            )
         self._host.write(state.ports)
 
     def use_port(self, port: int) -> None:

@@ -54,7 +54,15 @@ def rule_changes(old: Known, new: Known) -> str:
     if old.ports is not new.ports:
         parts.append(nft.change(FAMILY_TABLE, old.ports.fabric, new.ports.fabric))
         parts.append(nft.change(FAMILY_TABLE6, old.ports.fabric6, new.ports.fabric6))
-    return "".join(parts)
+    was, now = any_lost(old), any_lost(new)
+    return "".join((*parts, *(nft.refusing(table, was, now) for table in (FAMILY_TABLE, FAMILY_TABLE6))))
+
+
+def any_lost(state: Known) -> bool:
+    """Whether a task of some network is lost with its node."""
+    return any(
+        rules.elements.get("lost") for plan in state.networks.values() for rules in (plan.rules, plan.rules6)
+    )
 
 
 def network_changes(old: NetworkPlan, new: NetworkPlan) -> list[netlink.Message]:

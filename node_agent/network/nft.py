@@ -37,7 +37,7 @@ def fabric_base(fabric_address: str, host_address: str) -> str:
     Invariants: between bridges nothing is forwarded, nor between the tasks of the ingress network; out through
     the transit go only networks that are not internal, and tasks that are on the ingress network alone; in through
     it come only connections that a published port translated. A client outside whose address lies in the very
-    subnet of its target gets the bridge's, or it could not be answered. Tasks that are lost with their node refuse.
+    subnet of its target gets the bridge's, or it could not be answered.
     A network's gateway stands for the host, as programs know it from docker's bridges.
     What most packets meet stands first: each rule before it costs a kept connection some of its requests.
     """
@@ -58,7 +58,6 @@ table ip {FABRIC_TABLE} {{
 {_PROMPTS}
   chain mark_connections {{
     type filter hook prerouting priority -150; policy accept;
-    ct direction original iifname . ip daddr @lost reject with tcp reset
     ct state established ct mark 0 accept
     iifname "{TRANSIT}" ct state new ct mark set {TRANSIT_MARK}
     iifname @ingress ct state new ct mark set iifname . ether saddr map @peers
@@ -113,10 +112,6 @@ table ip6 {FABRIC_TABLE} {{
   set egress {{ type ifname; }}
   set managers {{ type ipv6_addr . inet_service; }}
 {_PROMPTS}
-  chain refuse {{
-    type filter hook prerouting priority -150; policy accept;
-    ct direction original iifname . ip6 daddr @lost reject with tcp reset
-  }}
   chain translate {{
     type nat hook prerouting priority -100; policy accept;
     iifname . ip6 daddr vmap @vips
@@ -147,6 +142,20 @@ table ip6 {FABRIC_TABLE} {{
   }}
 }}
 """
+
+
+def refusing(family_table: str, was: bool, now: bool) -> str:
+    """Text that has the fabric refuse in the name of tasks that are lost with their node. The chain is there only while
+    there are any: looking each packet up costs a connection 2 to 4 % of its speed."""
+    if was == now:
+        return ""
+    chain, family = f"{family_table} refuse", family_table.split()[0]
+    if not now:
+        return f"delete chain {chain}\n"
+    return (
+        f"add chain {chain} {{ type filter hook prerouting priority -151; policy accept; }}\n"
+        f"add rule {chain} ct direction original iifname . {family} daddr @lost reject with tcp reset\n"
+    )
 
 
 def host_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
