@@ -41,7 +41,7 @@ class Carrier:
     def __init__(self, taken: Callable[[], None] = lambda: None) -> None:
         """`taken` is told of each connection."""
         self._taken = taken
-        self._doors: dict[int, tuple[socket.socket, Target]] = {}
+        self._listeners: dict[int, tuple[socket.socket, Target]] = {}
         self._paused = False
         self._talks: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
@@ -53,30 +53,30 @@ class Carrier:
     def add(self, port: int, listening: socket.socket, target: Target) -> None:
         """Take what comes there, from now on; the socket is the carrier's."""
         self.drop(port)
-        self._doors[port] = listening, target
+        self._listeners[port] = listening, target
         self._resume(port)
 
     def drop(self, port: int) -> None:
         """Take nothing more there. What was taken goes on."""
-        if (door := self._doors.pop(port, None)) is not None:
-            self._loop.remove_reader(door[0])
-            door[0].close()
+        if (listener := self._listeners.pop(port, None)) is not None:
+            self._loop.remove_reader(listener[0])
+            listener[0].close()
 
     def pause(self, paused: bool) -> None:
         """Leave new connections to another process, or take them again."""
         self._paused = paused
-        for port, (listening, _) in self._doors.items():
+        for port, (listening, _) in self._listeners.items():
             self._loop.remove_reader(listening)
             self._resume(port)
 
     async def close(self) -> None:
         """End all of it."""
-        for port in list(self._doors):
+        for port in list(self._listeners):
             self.drop(port)
         await end(*self._talks)
 
     def _take(self, port: int) -> None:
-        listening, target = self._doors[port]
+        listening, target = self._listeners[port]
         for _ in range(_AT_ONCE):
             try:
                 client, _ = listening.accept()
@@ -92,8 +92,8 @@ class Carrier:
             self._taken()
 
     def _resume(self, port: int) -> None:
-        if port in self._doors and not self._paused:
-            self._loop.add_reader(self._doors[port][0], self._take, port)
+        if port in self._listeners and not self._paused:
+            self._loop.add_reader(self._listeners[port][0], self._take, port)
 
 
 class _Talk:

@@ -44,7 +44,7 @@ def fabric_base(fabric_address: str, host_address: str) -> str:
     return f"""
 table ip {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv4_addr : verdict; }}
-  map doors {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
+  map frontends {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
   map peers {{ type ifname . ether_addr : mark; }}
   map arrivals {{ type ipv4_addr : ipv4_addr; }}
   set subnets {{ type ifname . ipv4_addr; flags interval; }}
@@ -69,7 +69,7 @@ table ip {FABRIC_TABLE} {{
   chain translate {{
     type nat hook prerouting priority -100; policy accept;
     iifname . ip daddr vmap @vips
-    iifname "{TRANSIT}" ip daddr . meta l4proto . th dport vmap @doors
+    iifname "{TRANSIT}" ip daddr . meta l4proto . th dport vmap @frontends
     iifname @ingress ct mark != 0 dnat to ip daddr map @arrivals
   }}
   chain guard {{
@@ -105,7 +105,7 @@ def fabric6_base() -> str:
     return f"""
 table ip6 {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv6_addr : verdict; }}
-  map doors {{ type ipv6_addr . inet_proto . inet_service : verdict; }}
+  map frontends {{ type ipv6_addr . inet_proto . inet_service : verdict; }}
   set own {{ type ifname . ipv6_addr . ipv6_addr; }}
   set lost {{ type ifname . ipv6_addr; }}
   set same {{ type ifname . ifname; }}
@@ -115,7 +115,7 @@ table ip6 {FABRIC_TABLE} {{
   chain translate {{
     type nat hook prerouting priority -100; policy accept;
     iifname . ip6 daddr vmap @vips
-    iifname "{TRANSIT}" ip6 daddr . meta l4proto . th dport vmap @doors
+    iifname "{TRANSIT}" ip6 daddr . meta l4proto . th dport vmap @frontends
   }}
   chain guard {{
     type filter hook input priority 0; policy accept;

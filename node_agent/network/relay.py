@@ -44,7 +44,7 @@ class Relay:
     def __init__(self) -> None:
         self._carrier: Carrier | None = None
         self._served: dict[Port, Target] = {}
-        self._doors: dict[int, socket.socket] = {}
+        self._listeners: dict[int, socket.socket] = {}
         """Of TCP."""
         self._datagrams: dict[int, asyncio.DatagramTransport] = {}
         self._not_served: set[Port] = set()
@@ -84,14 +84,14 @@ class Relay:
         protocol, number = port
         if protocol == "udp":
             endpoint = asyncio.get_running_loop().create_datagram_endpoint(
-                lambda: _Datagrams(target), sock=_udp_door(number)
+                lambda: _Datagrams(target), sock=_udp_listener(number)
             )
             self._datagrams[number] = (await endpoint)[0]
             return
         assert self._carrier is not None, "it is made first"
         listening = socket.create_server(("::", number), family=socket.AF_INET6, backlog=_BACKLOG)
         listening.setblocking(False)
-        self._doors[number] = listening
+        self._listeners[number] = listening
         self._carrier.add(number, listening, target)
         self._tell_helper(number, listening, target)
 
@@ -103,7 +103,7 @@ class Relay:
             return
         assert self._carrier is not None, "it has the port"
         self._tell_helper(number, None)
-        del self._doors[number]
+        del self._listeners[number]
         self._carrier.drop(number)
 
     async def close(self) -> None:
@@ -165,23 +165,23 @@ class Relay:
         if await asyncio.get_running_loop().sock_recv(helper, len(SERVING)) != SERVING:
             return
         helper.settimeout(_PATIENCE)
-        for number, listening in self._doors.items():
+        for number, listening in self._listeners.items():
             tell(helper, number, listening, self._served["tcp", number])
         self.helper = helper
         self._carrier.pause(True)
 
 
-def _udp_door(port: int) -> socket.socket:
+def _udp_listener(port: int) -> socket.socket:
     """Of IPv6 alone: the port's IPv4 side is held apart."""
-    door = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+    listener = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
     try:
-        door.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        door.setblocking(False)
-        door.bind(("::", port))
+        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        listener.setblocking(False)
+        listener.bind(("::", port))
     except OSError:
-        door.close()
+        listener.close()
         raise
-    return door
+    return listener
 
 
 class _Datagrams(asyncio.DatagramProtocol):

@@ -195,7 +195,7 @@ def ports(**targets: object) -> published_ports.PortPlan:
 def test_published_ports_lead_through_the_transit() -> None:
     found = ports(a=PortConfig(target_port=80, published_port=8080, protocol="udp"))
     assert found.host.elements["ports"] == {"udp . 8080": "169.254.9.2 . 8080"}
-    assert found.fabric.elements["doors"] == {"169.254.9.2 . udp . 8080": "goto p_169.254.9.2_udp_8080"}
+    assert found.fabric.elements["frontends"] == {"169.254.9.2 . udp . 8080": "goto p_169.254.9.2_udp_8080"}
     assert found.fabric.chains["p_169.254.9.2_udp_8080"] == (
         "meta l4proto udp dnat to numgen random mod 2 map { 0 : 10.0.0.5, 1 : 10.0.0.6 }:80",
     )
@@ -224,7 +224,9 @@ def test_host_mode_ports_and_who_comes_first() -> None:
     ingress = IngressPort(service_id="s", port=replace(port, publish_mode="ingress"))
     assert published_ports.plan_ports((), (own,), NODE).targets["169.254.9.2", "tcp", 8080] == ("10.0.1.10",)
     assert published_ports.plan_ports((ingress,), (own,), NODE).targets["169.254.9.2", "tcp", 8080] == ()
-    assert not published_ports.plan_ports((ingress,), (), NODE).fabric.elements["doors"], "no target: refused"
+    assert not published_ports.plan_ports((ingress,), (), NODE).fabric.elements["frontends"], (
+        "no target: refused"
+    )
 
 
 def test_ipv6_clients_are_led_where_every_server_listens_for_them() -> None:
@@ -239,10 +241,10 @@ def test_ipv6_clients_are_led_where_every_server_listens_for_them() -> None:
         ]
         return published_ports.plan_ports((entry,), (), NODE, open6=servers)
 
-    door = NODE.fabric_address6
+    frontend = NODE.fabric_address6
     found = served("10.0.0.5", "10.0.0.6")
-    assert found.host6.elements["ports"] == {"tcp . 8080": f"{door} . 8080"}
-    assert found.targets[door, "tcp", 8080] == ("fd00::5", "fd00::6")
+    assert found.host6.elements["ports"] == {"tcp . 8080": f"{frontend} . 8080"}
+    assert found.targets[frontend, "tcp", 8080] == ("fd00::5", "fd00::6")
     for other in (served("10.0.0.5"), served("10.0.0.5", "10.0.0.6", port=81)):
         assert not other.host6.elements["ports"] and not other.fabric6.chains, "carried"
 

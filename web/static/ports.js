@@ -13,7 +13,7 @@ function address() {
   return found.includes(":") ? `[${found}]` : found;
 }
 
-export function doors(service) {
+export function portLinks(service) {
   const ports = service.endpoint?.ports ?? [];
   return ports.map((port) => {
     const number = port.published_port ?? 0;
@@ -21,6 +21,6 @@ export function doors(service) {
     const more = `to ${port.target_port}/${port.protocol ?? "tcp"}${port.publish_mode === "host" ? " on the nodes with a task" : ""}`;
     if ((port.protocol ?? "tcp") !== "tcp") return h("span", { key: text, title: more }, `${text}/${port.protocol} `);
     const scheme = SECURE.has(number) || port.target_port === 443 ? "https" : "http";
-    return h("a", { key: text, class: "door", href: `${scheme}://${address()}:${number}/`, target: "_blank", rel: "noreferrer", title: more }, text);
+    return h("a", { key: text, class: "port-link", href: `${scheme}://${address()}:${number}/`, target: "_blank", rel: "noreferrer", title: more }, text);
   });
 }

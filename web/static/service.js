@@ -7,7 +7,7 @@ import { h } from "./dom.js";
 import { follow, use } from "./figures.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfService, cores, empty, facts, imageOf, linkTo, nodeLink, shortName, since, size, span, stackOf, stateOf, troubleOf, updateOf, wanted } from "./parts.js";
-import { doors } from "./ports.js";
+import { portLinks } from "./ports.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -166,7 +166,7 @@ customElements.define(
         h("h2", {}, "What it is"),
         facts([
           ["Image", [h("span", {}, written), digest && h("p", { class: "small muted mono break" }, digest)]],
-          ["Reached at", doors(service)],
+          ["Reached at", portLinks(service)],
           ["Runs", { replicated: "", global: "on each node that fits", "replicated-job": `${mode.total_completions ?? 1} times, then it is done`, "global-job": "once on each node" }[mode.kind ?? "replicated"]],
           ["By the clock", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],
           ["Scales itself", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],

@@ -9,7 +9,7 @@ import { icon } from "./icons.js";
 import { badge, conditionOfService, empty, imageOf, linkTo, plural, shortName, size, stacks, troubleOf } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
-import { doors } from "./ports.js";
+import { portLinks } from "./ports.js";
 import { View } from "./view.js";
 
 customElements.define(
@@ -93,7 +93,7 @@ customElements.define(
         h("td", {}, h("a", { class: "strong break", href: linkTo.service(service) }, shortName(service))),
         h("td", { "data-label": "State" }, badge(conditionOfService(service))),
         h("td", { "data-label": "Image", class: "break muted" }, imageOf(service).written),
-        h("td", { "data-label": "Reached at" }, doors(service)),
+        h("td", { "data-label": "Reached at" }, portLinks(service)),
         h("td", { "data-label": "Uses", class: "muted nowrap" }, used && `${used.cpu.toFixed(1)} CPU, ${size(used.memory)}`),
         h(
           "td",

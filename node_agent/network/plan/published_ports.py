@@ -133,19 +133,19 @@ def plan_ports(
     ports: dict[str, str] = {}
     bound: dict[str, str] = {}
     chains: dict[str, tuple[str, ...]] = {}
-    doors: dict[str, str] = {}
+    frontends: dict[str, str] = {}
     allowed: dict[tuple[str, str, int], tuple[str, ...]] = {}
     for (host, protocol, number), (targets, target_port) in sorted(wanted.items()):
-        door = alias.get(host, node.fabric_address)
+        frontend = alias.get(host, node.fabric_address)
         if host:
-            bound[f"{host} . {protocol} . {number}"] = f"{door} . {number}"
+            bound[f"{host} . {protocol} . {number}"] = f"{frontend} . {number}"
         else:
-            ports[f"{protocol} . {number}"] = f"{door} . {number}"
-        allowed[door, protocol, number] = targets
+            ports[f"{protocol} . {number}"] = f"{frontend} . {number}"
+        allowed[frontend, protocol, number] = targets
         if targets:
-            chain = f"p_{door}_{protocol}_{number}"
+            chain = f"p_{frontend}_{protocol}_{number}"
             chains[chain] = (f"meta l4proto {protocol} dnat to {balance(targets)}:{target_port}",)
-            doors[f"{door} . {protocol} . {number}"] = f"goto {chain}"
+            frontends[f"{frontend} . {protocol} . {number}"] = f"goto {chain}"
     host6, fabric6, allowed6 = _plan_ports6(wanted, node, open6)
     return PortPlan(
         host=Ruleset(elements={"ports": ports, "bound": bound}),
@@ -153,7 +153,11 @@ def plan_ports(
         fabric6=fabric6,
         fabric=Ruleset(
             chains=chains,
-            elements={"doors": doors, "arrivals": dict(answers), "outgoing": dict.fromkeys(outgoing, "")},
+            elements={
+                "frontends": frontends,
+                "arrivals": dict(answers),
+                "outgoing": dict.fromkeys(outgoing, ""),
+            },
         ),
         aliases=frozenset(f"{address}/32" for address in alias.values()),
         targets=allowed | allowed6,
@@ -166,10 +170,10 @@ def _plan_ports6(
     """The rules of host and fabric for IPv6 clients, and who may answer: for ports whose every server is here and
     listens at IPv6. Clients of others are carried (`relay`)."""
     served = {(server.address, server.protocol, server.port): server.address6 for server in open6}
-    door = node.fabric_address6
+    frontend = node.fabric_address6
     ports: dict[str, str] = {}
     chains: dict[str, tuple[str, ...]] = {}
-    doors: dict[str, str] = {}
+    frontends: dict[str, str] = {}
     allowed: dict[tuple[str, str, int], tuple[str, ...]] = {}
     for (host, protocol, number), (targets, target_port) in sorted(wanted.items()):
         found = tuple(served.get((target, protocol, target_port), "") for target in targets)
@@ -178,12 +182,12 @@ def _plan_ports6(
         to = f"[{found[0]}]" if len(found) == 1 else balance(found)
         chain = f"p_{protocol}_{number}"
         chains[chain] = (f"meta l4proto {protocol} dnat to {to}:{target_port}",)
-        doors[f"{door} . {protocol} . {number}"] = f"goto {chain}"
-        ports[f"{protocol} . {number}"] = f"{door} . {number}"
-        allowed[door, protocol, number] = found
+        frontends[f"{frontend} . {protocol} . {number}"] = f"goto {chain}"
+        ports[f"{protocol} . {number}"] = f"{frontend} . {number}"
+        allowed[frontend, protocol, number] = found
     return (
         Ruleset(elements={"ports": ports}),
-        Ruleset(chains=chains, elements={"doors": doors}),
+        Ruleset(chains=chains, elements={"frontends": frontends}),
         allowed,
     )
 
@@ -191,8 +195,8 @@ def _plan_ports6(
 def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
     """TCP and UDP ports that are published on every address of the node, and where each leads to from the host."""
     found: dict[tuple[str, int], tuple[str, int]] = {}
-    for key, door in ports.host.elements.get("ports", {}).items():
-        (protocol, number), (address, port) = key.split(" . "), door.split(" . ")
+    for key, frontend in ports.host.elements.get("ports", {}).items():
+        (protocol, number), (address, port) = key.split(" . "), frontend.split(" . ")
         if protocol in ("tcp", "udp"):
             found[protocol, int(number)] = address, int(port)
     return found
