@@ -13,7 +13,7 @@ from pyswarm.labels import carries
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
 from pyswarm.specs import Mount
 
-Facts = Mapping[str, str]
+Watched = Mapping[str, str]
 """What an update is told of: `replicas` becomes `replicas.old` and `replicas.new`."""
 Message = dict[str, Any]
 NOUNS = ("service", "node", "network", "secret", "config")
@@ -37,7 +37,7 @@ FILTERS = (
 )
 
 
-def facts(obj: Object | None) -> Facts:
+def watched(obj: Object | None) -> Watched:
     """Of an object, as it is now."""
     match obj:
         case Service():
@@ -82,11 +82,11 @@ def _stage(task: Task) -> str:
 def messages(
     event: EventMessage,
     obj: Object,
-    before: Facts | None,
+    before: Watched | None,
     own: Mapping[str, Service] | None = None,
     networks: Mapping[str, Network] | None = None,
 ) -> list[Message]:
-    """What docker tells of one change. `before` are the object's facts until then, None if they are not known; `own`
+    """What docker tells of one change. `before` are the watched attributes until then, None if they are not known; `own`
     the services by id that are containers which people made by hand; `networks` those by id that are known."""
     if isinstance(obj, Task):
         service = (own or {}).get(obj.service_id)
@@ -97,7 +97,7 @@ def messages(
         return _of_own(event, obj, before)
     if event.kind not in NOUNS or (isinstance(obj, Network) and event.action == "update"):
         return []
-    told = _changed(before, facts(obj)) if event.action == "update" and before is not None else {}
+    told = _changed(before, watched(obj)) if event.action == "update" and before is not None else {}
     if event.action == "update" and isinstance(obj, Node) and not told:
         return []  # no more than a heartbeat's figures
     if isinstance(obj, Network) and obj.spec.scope == "local":
@@ -107,7 +107,7 @@ def messages(
     return [message(event.kind, event.action, event.id, {"name": event.name, **told}, event.time)]
 
 
-def _of_own(event: EventMessage, service: Service, before: Facts | None) -> list[Message]:
+def _of_own(event: EventMessage, service: Service, before: Watched | None) -> list[Message]:
     """Of the record of a container made by hand: it is made, called anew, and removed."""
     container = Container(task=None, service=service)
     former = (before or {}).get("name", service.spec.name)
@@ -118,7 +118,7 @@ def _of_own(event: EventMessage, service: Service, before: Facts | None) -> list
     return [container_message(container, action, event.time)] if action else []
 
 
-def _changed(before: Facts, now: Facts) -> dict[str, str]:
+def _changed(before: Watched, now: Watched) -> dict[str, str]:
     found: dict[str, str] = {}
     for name, value in now.items():
         if before.get(name, "") != value:
@@ -128,11 +128,11 @@ def _changed(before: Facts, now: Facts) -> dict[str, str]:
 
 
 def _of_container(
-    event: EventMessage, container: Container, before: Facts | None, networks: Mapping[str, Network]
+    event: EventMessage, container: Container, before: Watched | None, networks: Mapping[str, Network]
 ) -> list[Message]:
     if before is None and event.action == "update":
         return []
-    now, former = facts(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
+    now, former = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
     stages = _STAGES[_STAGES.index(former["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
     actions = [word for stage in stages for word in _steps(container, stage)]
     if former["stage"] == now["stage"] == "start" and former["began"] != now["began"]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from engine_api.event_json import NOUNS, Facts, Message, facts, message, messages
+from engine_api.event_json import NOUNS, Message, Watched, message, messages, watched
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.objects import Network, Service
@@ -14,7 +14,7 @@ class Memory:
     """What is known of the cluster's objects while their changes are told."""
 
     def __init__(self) -> None:
-        self._facts: dict[str, Facts] = {}
+        self._watched: dict[str, Watched] = {}
         self._names: dict[str, tuple[str, str]] = {}
         """Kind and name."""
         self._own: dict[str, Service] = {}
@@ -39,7 +39,7 @@ class Memory:
         """What docker tells of a change."""
         if event.action == "synced":
             return self._forget_missing(event.time)
-        obj, before = unbox(event.object), self._facts.get(event.id)
+        obj, before = unbox(event.object), self._watched.get(event.id)
         if isinstance(obj, Service) and obj.spec.standalone:
             self._own[obj.id] = obj
         if isinstance(obj, Network):
@@ -47,7 +47,7 @@ class Memory:
         if self.cut:
             self._found.add(event.id)
         if event.action == "exists" and self.cut:
-            now = facts(obj)
+            now = watched(obj)
             changed = before is None or now != before
             event = replace(event, action="create" if before is None else "update")
             told = messages(event, obj, before, self._own, self._networks) if changed else []
@@ -55,14 +55,14 @@ class Memory:
             told = []
         else:
             told = messages(event, obj, before, self._own, self._networks)
-        self._facts[event.id], self._names[event.id] = facts(obj), (event.kind, event.name)
+        self._watched[event.id], self._names[event.id] = watched(obj), (event.kind, event.name)
         if event.action == "remove":
             self._forget(event.id)
         return told
 
     def _forget_missing(self, time: float) -> list[Message]:
         """What was removed while nobody led: no more than its name is known."""
-        gone = [id for id in self._facts if id not in self._found]
+        gone = [id for id in self._watched if id not in self._found]
         told = [
             message(kind, "remove", id, {"name": name}, time)
             for id, (kind, name) in ((id, self._names[id]) for id in gone)
@@ -73,5 +73,5 @@ class Memory:
         return told
 
     def _forget(self, id: str) -> None:
-        for known in (self._facts, self._names, self._own, self._networks):
+        for known in (self._watched, self._names, self._own, self._networks):
             known.pop(id, None)
