@@ -86,7 +86,7 @@ def messages(
     own: Mapping[str, Service] | None = None,
     networks: Mapping[str, Network] | None = None,
 ) -> list[Message]:
-    """What docker tells of one change. `before` are the watched attributes until then, None if they are not known; `own`
+    """What docker tells of one change. `before` is what was `watched` until then, None if it is not known; `own`
     the services by id that are containers which people made by hand; `networks` those by id that are known."""
     if isinstance(obj, Task):
         service = (own or {}).get(obj.service_id)

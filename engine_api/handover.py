@@ -17,7 +17,7 @@ from aiohttp import web
 
 from engine_api.call import Call
 from pyswarm import nodes
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import beside, filled, until_first
 from pyswarm.errors import PyswarmError
 from pyswarm.node_commands import ReadFiles, WriteFiles
 
@@ -74,11 +74,8 @@ async def write(call: Call, asked: WriteFiles) -> bool:
 async def _feed(call: Call, coming: asyncio.Future[socket.socket]) -> None:
     loop = asyncio.get_running_loop()
     with await coming as connection, suppress(ConnectionError):  # it has given up, and the agent says why
-        try:
-            while True:
-                await loop.sock_sendall(connection, await call.request.content.readexactly(CHUNK))
-        except asyncio.IncompleteReadError as end:
-            await loop.sock_sendall(connection, end.partial)
+        async for piece in filled(call.request.content, CHUNK):
+            await loop.sock_sendall(connection, piece)
 
 
 async def _accepted(listening: socket.socket) -> socket.socket:

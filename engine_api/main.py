@@ -10,13 +10,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import signal
 import socket
 import ssl
 import sys
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
 from aiohttp import web
 
@@ -26,7 +24,7 @@ from engine_api.metrics import exporting
 from pyswarm import nodeconfig, telemetry
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.concurrency import end
+from pyswarm.concurrency import Background, until_terminated
 from pyswarm.errors import Locked, PyswarmError
 from pyswarm.limits import raise_file_limit
 from pyswarm.local_socket import gid_of, lets_in
@@ -52,7 +50,7 @@ class Server:
         self._backend = backend
         self._sockets = sockets
         self._group = gid_of(SOCKET_GROUP)
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = Background()
 
     async def run(self) -> None:
         """Until nobody has been connected for a while; or cancelled."""
@@ -63,11 +61,11 @@ class Server:
                 if kind == "metrics":
                     await web.SockSite(exporter, listening).start()
                 else:
-                    self._begin(self._accept(runner, listening, far=kind == "far"))
+                    self._tasks.start(self._accept(runner, listening, far=kind == "far"))
             while await self._used(runner, exporter):
                 pass
         finally:
-            await end(*self._tasks)
+            await self._tasks.end()
             await asyncio.gather(runner.cleanup(), exporter.cleanup())
 
     async def _used(self, *runners: web.AppRunner) -> bool:
@@ -76,11 +74,6 @@ class Server:
         before = [server.requests_count for server in servers]
         await asyncio.sleep(IDLE)
         return any(server.connections for server in servers) or [s.requests_count for s in servers] != before
-
-    def _begin(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
 
     async def _accept(self, runner: web.AppRunner, listening: socket.socket, *, far: bool) -> None:
         loop = asyncio.get_running_loop()
@@ -95,7 +88,7 @@ class Server:
                 log.warning("refused a Docker client: %d are connected", CONNECTIONS)
                 connection.close()
             elif far or lets_in(connection, self._group):
-                self._begin(self._serve(runner, connection, far=far))
+                self._tasks.start(self._serve(runner, connection, far=far))
             else:
                 connection.close()
 
@@ -142,11 +135,7 @@ def _tls(config: NodeConfig) -> ssl.SSLContext:
 async def serve(config: NodeConfig, control: str, locked: bool, sockets: Mapping[str, socket.socket]) -> None:
     """Serve until nobody comes any more, or SIGTERM."""
     async with Client(control) as client:
-        server = asyncio.ensure_future(Server(Backend(client, config, SystemClock(), locked), sockets).run())
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, server.cancel)
-        await asyncio.wait([server])
-        if not server.cancelled():
-            server.result()
+        await until_terminated(Server(Backend(client, config, SystemClock(), locked), sockets).run())
 
 
 def main(arguments: Sequence[str]) -> int:

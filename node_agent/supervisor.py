@@ -397,7 +397,7 @@ class Supervisor:
                 await until_first(waiter, keeper, again)
             if not again.cancelled() and not waiter.done() and not keeper.done():
                 keeper.cancel()
-                await _whole(self._restart(waiter))
+                await unbroken(self._restart(waiter))
                 return
             if not waiter.done() and (error := await keeper):
                 exit_ = await self._terminate(waiter)
@@ -574,18 +574,6 @@ async def attempt(what: str, task_id: str, work: Coroutine[Any, Any, None]) -> N
         await work
     except Exception:  # whatever it is, it must not end the supervisor, and with it the agent
         _log.exception("task %s: cannot %s", task_id, what)
-
-
-async def _whole(work: Coroutine[Any, Any, None]) -> None:
-    """Do the work to its end, also when the wish to stop comes meanwhile: that is heard afterwards."""
-    task = asyncio.ensure_future(work)
-    try:
-        await asyncio.shield(task)
-    except asyncio.CancelledError:
-        await asyncio.wait((task,))
-        if not task.cancelled():
-            task.exception()
-        raise
 
 
 def _done() -> asyncio.Future[None]:

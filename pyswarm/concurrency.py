@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import signal
 from collections import deque
 from collections.abc import (
     AsyncGenerator,
@@ -79,6 +80,15 @@ async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | No
         await until_first(*futures)
         own: asyncio.Future[Any] = futures[0]
         return own.result() if own.done() else None
+
+
+async def until_terminated(work: Awaitable[None]) -> None:
+    """A process's whole work: until it ends, or SIGTERM cancels it."""
+    async with beside(work) as (doing,):
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, doing.cancel)
+        await until_first(doing)
+        if not doing.cancelled():
+            doing.result()
 
 
 class Background:
@@ -164,6 +174,7 @@ async def unbroken(work: Awaitable[A]) -> A:
         return await asyncio.shield(doing)
     except asyncio.CancelledError:
         await asyncio.wait({doing})
+        await end(doing)  # its failure is nobody's any more
         raise
 
 

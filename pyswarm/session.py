@@ -10,7 +10,7 @@ from typing import Protocol
 
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.client import Client
-from pyswarm.concurrency import end
+from pyswarm.concurrency import beside
 from pyswarm.container_state import state
 from pyswarm.detaching import Keys
 from pyswarm.errors import Conflict, NotFound
@@ -44,9 +44,9 @@ class Session:
     async def talk(self, manager: Client, start: ExecStart, connection: Person, keys: Keys | None) -> int:
         """Join the connection to what `start` asks for, until that ends; its exit code. When the `keys` are typed the
         process is left to itself, and the code is 0."""
-        feeder = asyncio.create_task(self._feed(connection, keys)) if start.stdin else None
+        feeding = [self._feed(connection, keys)] if start.stdin else []
         try:
-            async with aclosing(manager.exec(self._messages(start))) as messages:
+            async with beside(*feeding), aclosing(manager.exec(self._messages(start))) as messages:
                 async for message in messages:
                     if message.kind == "exit":
                         return int(message.data or b"0")
@@ -54,7 +54,6 @@ class Session:
             return 0
         finally:
             self._begun = False
-            await end(feeder)
 
     async def _messages(self, start: ExecStart) -> AsyncIterator[ExecInputMessage]:
         self._begun = True

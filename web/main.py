@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import signal
 import socket
 import ssl
 import sys
@@ -21,6 +20,7 @@ from aiohttp import web
 from pyswarm import nodeconfig, telemetry
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
+from pyswarm.concurrency import until_terminated
 from pyswarm.errors import Fatal
 from pyswarm.limits import raise_file_limit
 from pyswarm.nodeconfig import NodeConfig
@@ -110,11 +110,7 @@ async def serve(config: NodeConfig, control: str, listening: socket.socket) -> N
         runner = await serving(app)
         try:
             await web.SockSite(runner, listening, ssl_context=certificate.context, backlog=BACKLOG).start()
-            serving_on = asyncio.ensure_future(_until_idle(runner, certificate, silent))
-            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, serving_on.cancel)
-            await asyncio.wait([serving_on])
-            if not serving_on.cancelled():
-                serving_on.result()
+            await until_terminated(_until_idle(runner, certificate, silent))
         finally:
             await runner.cleanup()
 

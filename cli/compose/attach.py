@@ -156,16 +156,16 @@ class Foreground:
         """Stop everything; kill it when Ctrl-C comes again."""
         services = [each for each in self._scope.services if each.id in self._ids]
         before = self._interrupts
-        stopping = asyncio.create_task(halt(self._scope, services, self._grace))
-        while not stopping.done():
-            self._pressed.clear()
-            async with beside(self._pressed.wait()) as (pressed,):
-                await until_first(stopping, pressed)
-            if self._interrupts > before:
-                before = self._interrupts
-                click.echo("Killing...", err=True)
-                await self._kill()
-        stopping.result()
+        async with beside(halt(self._scope, services, self._grace)) as (stopping,):
+            while not stopping.done():
+                self._pressed.clear()
+                async with beside(self._pressed.wait()) as (pressed,):
+                    await until_first(stopping, pressed)
+                if self._interrupts > before:
+                    before = self._interrupts
+                    click.echo("Killing...", err=True)
+                    await self._kill()
+            stopping.result()
 
     async def _kill(self) -> None:
         tasks = await self._scope.client.tasks(self._scope.label)

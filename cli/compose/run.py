@@ -30,8 +30,8 @@ from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import POLL, NotStarted, blocked
 from pyswarm import nodes
 from pyswarm.api import ExecStart
-from pyswarm.concurrency import beside, until_first
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.node_commands import Kill
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.specs import Mount, ServiceSpec
@@ -324,7 +324,7 @@ class _Foreground:
         self._stdin = stdin
         self._task: Task | None = None
         self._interrupts = 0
-        self._sending: set[asyncio.Task[None]] = set()
+        self._sending = Background()
 
     async def run(self, *, remove: bool) -> int:
         """The command's exit code. The container goes with `remove`, and when it never came to life. The first
@@ -350,8 +350,7 @@ class _Foreground:
         finally:
             for number in (signal.SIGINT, signal.SIGTERM):
                 loop.remove_signal_handler(number)
-            for each in self._sending:
-                each.cancel()
+            await self._sending.end()
             if remove or not ended:
                 with contextlib.suppress(NotFound):
                     await self._scope.client.remove("service", self._made.id)
@@ -361,13 +360,8 @@ class _Foreground:
         if self._task is None or self._interrupts > 1:
             work.cancel()
             return
-        task = asyncio.ensure_future(self._send(signal.Signals(number).name, self._task))
-        self._sending.add(task)
-        task.add_done_callback(self._sending.discard)
-
-    async def _send(self, name: str, task: Task) -> None:
-        with contextlib.suppress(PyswarmError):
-            await nodes.ask(self._scope.client, Kill(task=task.id, signal=name), node=task.node_id)
+        asked = Kill(task=self._task.id, signal=signal.Signals(number).name)
+        self._sending.start(nodes.ask(self._scope.client, asked, node=self._task.node_id))
 
     async def _work(self) -> int:
         while True:
@@ -459,11 +453,11 @@ async def attach_command(
         cols=size.columns if tty else 0,
     )
     loop = asyncio.get_running_loop()
-    sending: set[asyncio.Future[Any]] = set()
+    sending = Background()
 
     def proxy(number: int) -> None:
         asked = Kill(task=task.id, signal=signal.Signals(number).name)
-        sending.add(asyncio.ensure_future(nodes.ask(scope.client, asked, node=task.node_id)))
+        sending.start(nodes.ask(scope.client, asked, node=task.node_id))
 
     if sig_proxy:
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
@@ -474,4 +468,4 @@ async def attach_command(
         if sig_proxy:
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                 loop.remove_signal_handler(number)
-        await asyncio.gather(*sending, return_exceptions=True)
+        await sending.end()

@@ -20,7 +20,7 @@ from engine_api.structs.fields import as_bool, as_int, as_list, as_object, as_te
 from pyswarm.api import FOLLOWED, ExecInputMessage, ExecStart
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import Background, beside, until_first
 from pyswarm.detaching import DETACH_KEYS, Keys
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.session import Session
@@ -46,7 +46,7 @@ class Execs:
     """The commands that this manager was asked for. They are forgotten with it, as dockerd's are."""
 
     def __init__(self) -> None:
-        self._detached: set[asyncio.Task[None]] = set()
+        self._detached = Background()
         self._known: OrderedDict[str, Exec] = OrderedDict()
         self._ids = RandomIds()
 
@@ -61,9 +61,7 @@ class Execs:
         """Start a command and leave it to itself: it goes on without this process. Returns when it runs, or could not
         be started."""
         begun = asyncio.Event()
-        work = asyncio.create_task(_left_alone(client, asked, begun))
-        self._detached.add(work)
-        work.add_done_callback(self._detached.discard)
+        work = self._detached.start(_left_alone(client, asked, begun), f"exec {asked.id}")
         asked.running = True
         async with beside(begun.wait()) as (waiting,):
             await until_first(work, waiting)

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
 
-from pyswarm.concurrency import end
+from pyswarm.concurrency import Background
 from pyswarm.limits import raise_file_limit
 
 IDLE = 60.0
@@ -43,7 +43,7 @@ class Carrier:
         self._taken = taken
         self._listeners: dict[int, tuple[socket.socket, Target]] = {}
         self._paused = False
-        self._talks: set[asyncio.Task[None]] = set()
+        self._talks = Background()
         self._loop = asyncio.get_running_loop()
 
     @property
@@ -73,7 +73,7 @@ class Carrier:
         """End all of it."""
         for port in list(self._listeners):
             self.drop(port)
-        await end(*self._talks)
+        await self._talks.end()
 
     def _take(self, port: int) -> None:
         listening, target = self._listeners[port]
@@ -86,9 +86,7 @@ class Carrier:
                     self._loop.call_later(_PAUSE, self._resume, port)
                 return
             client.setblocking(False)
-            talk = self._loop.create_task(_carry(client, target), name=f"client of port {port}")
-            self._talks.add(talk)
-            talk.add_done_callback(self._talks.discard)
+            self._talks.start(_carry(client, target), f"client of port {port}")
             self._taken()
 
     def _resume(self, port: int) -> None:

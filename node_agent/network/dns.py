@@ -25,7 +25,7 @@ from typing import Any, NamedTuple
 from node_agent.network import namespaces
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup
-from pyswarm.concurrency import end
+from pyswarm.concurrency import Background, end
 
 _log = logging.getLogger(__name__)
 
@@ -260,7 +260,7 @@ class DnsServer:
         self._zones = zones
         self._host_upstream = host_upstream
         self._clients: dict[str, Client] = {}
-        self._jobs: set[asyncio.Task[None]] = set()
+        self._jobs = Background()
         self._forwarding = 0
 
     def serve(self, client: Client) -> None:
@@ -294,11 +294,7 @@ class DnsServer:
     async def close(self) -> None:
         for task_id in sorted(self._clients):
             self.drop(task_id)
-        await end(*self._jobs)
-
-    def _spawn(self, job: asyncio.Task[None]) -> None:
-        self._jobs.add(job)
-        job.add_done_callback(self._jobs.discard)
+        await self._jobs.end()
 
     def _on_udp(self, client: Client) -> None:
         for _ in range(_BURST):
@@ -313,7 +309,7 @@ class DnsServer:
                 return
             reply = self._answer(client, data, tcp=False)
             if reply is None:
-                self._spawn(asyncio.ensure_future(self._forward_udp(client, data, sender)))
+                self._jobs.start(self._forward_udp(client, data, sender))
             elif reply:
                 _send(client, reply, sender)
 
@@ -367,7 +363,7 @@ class DnsServer:
             return
         connection.setblocking(False)
         client.connections += 1
-        self._spawn(asyncio.ensure_future(self._serve_tcp(client, connection)))
+        self._jobs.start(self._serve_tcp(client, connection))
 
     async def _serve_tcp(self, client: Client, connection: socket.socket) -> None:
         writer: asyncio.StreamWriter | None = None

@@ -13,9 +13,10 @@ import socket
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import Literal
 
 from node_agent.ports import ExecEvent, ExecInput
-from pyswarm.concurrency import end
+from pyswarm.concurrency import beside, until_first
 
 _PACKET = 1 << 16
 """Bytes that one packet from conmon holds at most, and more."""
@@ -77,15 +78,13 @@ class Attachment:
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
         """Output as it comes, then the exit code; 0 at once when the client detaches. Closing it leaves the process to
         itself; where it `stays`, the caller lets it `idle` then."""
-        feeder = asyncio.create_task(self._feed(source))
-        detaching = asyncio.create_task(self._detached.wait())
         try:
-            while (data := await self._next(detaching)) is not None:
-                yield ("stderr", data[1:]) if data[0] == _STDERR else ("stdout", data[1:])
-            code = 0 if self._detached.is_set() else await self._code()
-            yield "exit", str(code).encode()
+            async with beside(self._feed(source), self._detached.wait()) as (_, detaching):
+                while (data := await self._next(detaching)) is not None:
+                    yield ("stderr", data[1:]) if data[0] == _STDERR else ("stdout", data[1:])
+                code = 0 if self._detached.is_set() else await self._code()
+                yield "exit", str(code).encode()
         finally:
-            await end(feeder, detaching)  # a failure of its source is the caller's own affair
             if not self.stays:
                 self._stream.close()
 
@@ -106,20 +105,14 @@ class Attachment:
         finally:
             self._stream.close()
 
-    async def _next(self, detaching: asyncio.Task[object]) -> bytes | None:
+    async def _next(self, detaching: asyncio.Future[Literal[True]]) -> bytes | None:
         """The next packet; None at the end, or when the client detached."""
-        reading = asyncio.ensure_future(asyncio.get_running_loop().sock_recv(self._stream, _PACKET))
-        try:
-            await asyncio.wait((reading, detaching), return_when=asyncio.FIRST_COMPLETED)
-            if not reading.done():
-                return None
+        async with beside(asyncio.get_running_loop().sock_recv(self._stream, _PACKET)) as (reading,):
+            await until_first(reading, detaching)
             try:
-                return reading.result() or None
+                return (reading.result() or None) if reading.done() else None
             except ConnectionError:
                 return None
-        finally:
-            if not reading.done():
-                await end(reading)
 
     async def _feed(self, source: AsyncIterator[ExecInput]) -> None:
         loop = asyncio.get_running_loop()

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from engine_api.event_json import Facts, checked, facts, messages, passes
+from engine_api.event_json import Watched, checked, messages, passes, watched
 from pyswarm.api import EventMessage
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, TaskStatus, kind_of
@@ -24,7 +24,7 @@ WEB = next(each for each in WORLD if isinstance(each, Service) and each.spec.nam
 TASK = next(each for each in WORLD if isinstance(each, Task))
 
 
-def told(obj: Object, before: Facts | None, action: str = "update") -> list[dict[str, Any]]:
+def told(obj: Object, before: Watched | None, action: str = "update") -> list[dict[str, Any]]:
     event = EventMessage(action=action, time=12.5, kind=kind_of(obj), id=obj.id, name="x")  # pyright: ignore[reportArgumentType]
     return messages(event, obj, before)
 
@@ -35,7 +35,7 @@ def at(state: TaskState, **more: Any) -> Task:
 
 def test_an_update_says_what_has_changed() -> None:
     scaled = replace(WEB, spec=replace(WEB.spec, mode=ServiceMode(replicas=5)))
-    (message,) = told(scaled, facts(WEB))
+    (message,) = told(scaled, watched(WEB))
     assert (message["Type"], message["Action"], message["scope"]) == ("service", "update", "swarm")
     assert message["Actor"]["Attributes"] == {"name": "x", "replicas.old": "3", "replicas.new": "5"}
     assert (message["time"], message["timeNano"]) == (12, 12_500_000_000)
@@ -43,9 +43,9 @@ def test_an_update_says_what_has_changed() -> None:
 
 def test_a_node_is_no_event_before_it_changes() -> None:
     node = next(each for each in WORLD if isinstance(each, Node))
-    assert told(node, facts(node)) == []
+    assert told(node, watched(node)) == []
     down = replace(node, status=replace(node.status, state=NodeState.DOWN))
-    (message,) = told(down, facts(node))
+    (message,) = told(down, watched(node))
     assert message["Actor"]["Attributes"]["state.new"] == "down"
 
 
@@ -55,20 +55,20 @@ def test_stages_of_a_task_are_those_of_a_container() -> None:
     ended = at(TaskState.FAILED, started_at=1.0, exit_code=3)
     steps = [(new, created), (created, running), (running, running), (running, ended)]
     actions = [
-        [message["Action"] for message in told(now, facts(before)) if message["Type"] == "container"]
+        [message["Action"] for message in told(now, watched(before)) if message["Type"] == "container"]
         for before, now in steps
     ]
     assert actions == [["create"], ["start"], [], ["die"]]
-    died = told(ended, facts(running))[-1]
+    died = told(ended, watched(running))[-1]
     assert died["Actor"]["Attributes"]["exitCode"] == "3"
     assert (died["status"], died["id"], died["from"]) == ("die", TASK.id, "nginx:alpine")
-    late = [each["Action"] for each in told(ended, facts(new)) if each["Type"] == "container"]
+    late = [each["Action"] for each in told(ended, watched(new)) if each["Type"] == "container"]
     assert late == ["create", "start", "die"]
-    assert [message["Action"] for message in told(ended, facts(ended), "remove")] == ["destroy"]
+    assert [message["Action"] for message in told(ended, watched(ended), "remove")] == ["destroy"]
 
 
 def test_filters() -> None:
-    message = told(at(TaskState.RUNNING, started_at=1.0), facts(at(TaskState.STARTING)))[-1]
+    message = told(at(TaskState.RUNNING, started_at=1.0), watched(at(TaskState.STARTING)))[-1]
     yes = [("type", "container"), ("event", "start"), ("image", "nginx"), ("container", TASK.id[:5])]
     assert passes(message, checked([*yes, ("label", "com.docker.swarm.service.name=web"), ("event", "die")]))
     for wrong in (("type", "node"), ("event", "die"), ("image", "redis"), ("service", "web"), ("label", "a")):
@@ -97,7 +97,7 @@ def test_networks_and_volumes_are_used_from_start_to_end() -> None:
 
     def seen(now: Task, before: Task) -> list[tuple[str, str, str]]:
         event = EventMessage(action="update", time=12.5, kind="task", id=now.id, name="x")
-        found = messages(event, now, facts(before), networks={network.id: network})
+        found = messages(event, now, watched(before), networks={network.id: network})
         return [(each["Type"], each["Action"], each["Actor"]["ID"]) for each in found]
 
     assert seen(running, created) == [
