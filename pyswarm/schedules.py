@@ -2,7 +2,9 @@
 
 A schedule is five fields (minute, hour, day of month, month, day of week) as in crontab(5), one of the
 macros (`@hourly` ...), or `@every DURATION`. Times are those of the schedule's time zone; a time that the
-zone's clock skips does not happen, one that it shows twice happens once, unless every hour is meant.
+zone's clock skips happens when it has jumped, one that it shows twice happens once, unless every hour is meant.
+
+cronsim (2.9) is not used: asked within an hour that the clock repeats, it names a next time that has passed.
 """
 
 from __future__ import annotations
@@ -74,10 +76,12 @@ class Schedule:
         end = at + HORIZON
         while at < end:
             local = at.astimezone(self.zone)
+            if not self.any_hour and self._skipped_before(at):
+                return at.timestamp()
             if not self._on_day(local):
                 at = self._next_day(local, at)
             elif local.hour not in self.hours or (local.fold and not self.any_hour):
-                at += timedelta(minutes=60 - local.minute)
+                at += timedelta(minutes=15 - local.minute % 15)  # clocks jump at quarters of an hour
             elif local.minute not in self.minutes:
                 at += timedelta(minutes=1)
             else:
@@ -98,6 +102,13 @@ class Schedule:
             if found is not None or start <= after:
                 return found
             span *= 4
+
+    def _skipped_before(self, at: datetime) -> bool:
+        """Whether the zone's clock has just jumped over a scheduled time."""
+        minute = timedelta(minutes=1)
+        before, now = (each.astimezone(self.zone).replace(tzinfo=None) for each in (at - minute, at))
+        skipped = (before + count * minute for count in range(1, (now - before) // minute))
+        return any(self._on_day(t) and t.hour in self.hours and t.minute in self.minutes for t in skipped)
 
     def _on_day(self, local: datetime) -> bool:
         if local.month not in self.months:
