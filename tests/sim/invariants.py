@@ -596,6 +596,8 @@ def _service_converged(service: Service, tasks: list[Task], world: World) -> Non
             for n in world.nodes.values()
             if good_node(world, n.id) and node_matches(service.spec.task.placement.constraints, n)
         }
+        if most := service.spec.task.restart.max_attempts:
+            want -= {t.node_id for t in tasks if t.restarts >= most} - {t.node_id for t in up}
         require({t.node_id for t in up} == want, f"{name} is on {sorted(t.node_id for t in up)}, not {want}")
     else:
         slots = {t.slot for t in up}
