@@ -478,6 +478,8 @@ class Volume(Message):
     started_from: float = 0.0
     """Its home was lost, and it went on from a copy of this moment."""
     backups: VolumeBackups = field(default_factory=VolumeBackups)
+    stranded: bool = False
+    """Whether `trouble` came while its home was being emptied: it is not tried again until that has taken tasks."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

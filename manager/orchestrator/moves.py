@@ -71,10 +71,15 @@ class VolumeMoves:
                 continue
             if reason := _hopeless(view, volumes, plan, key, now):
                 for volume in volumes:
-                    plan.put(replace(volume, move=None, trouble=reason if _final(view, volume) else ""))
+                    plan.put(_given_up(view, volume, reason))
             else:
                 _advance(view, volumes, plan, now)
         return plan
+
+
+def _given_up(view: View, volume: Volume, reason: str) -> Volume:
+    home, trouble = view.get(Node, volume.node_id), reason if _final(view, volume) else ""
+    return replace(volume, move=None, trouble=trouble, stranded=home is not None and home.empties)
 
 
 def _forgive(view: View, node_id: str, plan: Plan) -> None:
@@ -211,7 +216,8 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
         moving = [begun_now[v.id] if v.id in begun_now else _copying(v) for v in volumes]
         if not any(moving) and volumes[0].id not in begun_now:
             group = together(view, volumes[0])
-            to = "" if any(v.move is not None or v.trouble for v in group) else _refuge(view, group, node)
+            held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
+            to = "" if held else _refuge(view, group, node)
             for volume in group:
                 begun_now[volume.id] = bool(to)
                 if to:
