@@ -22,11 +22,14 @@ from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import Background, beside, until_first
 from pyswarm.detaching import DETACH_KEYS, Keys
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.session import Session
 
 KEPT = 1_000
 """Commands that are remembered, with how they ended."""
+NOT_STARTED = 126
+"""The exit code of a command that its node has refused."""
+_ATTACHED = {"stdout": "AttachStdout", "stderr": "AttachStderr"}
 
 
 @dataclass(slots=True)
@@ -37,6 +40,8 @@ class Exec:
     container: Container
     start: ExecStart
     keys: str
+    streams: Sequence[str]
+    """Those of stdout and stderr that its client wants."""
     session: Session = field(default_factory=Session)
     running: bool = False
     exit_code: int | None = None
@@ -50,8 +55,8 @@ class Execs:
         self._known: OrderedDict[str, Exec] = OrderedDict()
         self._ids = RandomIds()
 
-    def add(self, container: Container, start: ExecStart, keys: str) -> Exec:
-        made = Exec(self._ids.new_id(), container, start, keys)
+    def add(self, container: Container, start: ExecStart, keys: str, streams: Sequence[str]) -> Exec:
+        made = Exec(self._ids.new_id(), container, start, keys, streams)
         self._known[made.id] = made
         while len(self._known) > KEPT:
             self._known.popitem(last=False)
@@ -102,7 +107,8 @@ async def create(call: Call) -> web.Response:
     )
     keys = as_text(body.get("DetachKeys"), "DetachKeys")
     Keys(keys or DETACH_KEYS)
-    made = call.request.app[KEY].add(container, start, keys)
+    streams = [name for name, key in _ATTACHED.items() if as_bool(body.get(key), key)]
+    made = call.request.app[KEY].add(container, start, keys, streams)
     in_container(call, container, f"exec_create: {_told(argv)}", execID=made.id)
     return answer({"Id": made.id}, 201)
 
@@ -134,13 +140,16 @@ async def start(call: Call) -> web.StreamResponse:
         await call.request.app[KEY].detach(call.client, asked)
         return done()
     # Whether there are frames is said here; whether the command has a terminal was said before.
-    connection = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"))
+    connection = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"), wanted=asked.streams)
     asked.running = True
     keys = Keys(asked.keys or DETACH_KEYS) if asked.start.tty else None
     try:
         asked.exit_code = await asked.session.talk(call.client, asked.start, connection, keys)
         if keys is not None and keys.complete:
             in_container(call, asked.container, "exec_detach", execID=asked.id)
+    except PyswarmError as error:  # too late for a status
+        asked.exit_code = None if isinstance(error, Unavailable) else NOT_STARTED
+        await connection.write(next(iter(asked.streams), ""), f"{error}\r\n".encode())
     finally:
         asked.running = False
         asked.exit_code = 137 if asked.exit_code is None else asked.exit_code
@@ -192,8 +201,8 @@ def _shown(asked: Exec) -> dict[str, Any]:
             "user": start.user,
         },
         "OpenStdin": start.stdin,
-        "OpenStderr": True,
-        "OpenStdout": True,
+        "OpenStderr": "stderr" in asked.streams,
+        "OpenStdout": "stdout" in asked.streams,
         "CanRemove": False,
         "ContainerID": asked.container.id,
         "DetachKeys": asked.keys,

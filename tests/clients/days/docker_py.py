@@ -140,6 +140,15 @@ def a_life():
         one.exec_run(["sh", "-c", "echo $A; pwd >&2"], environment={"A": "1"}, workdir="/bin", demux=True),
     )
     say("exec on a terminal", one.exec_run("echo hi", tty=True, demux=True))
+    for stream in ("stdout", "stderr"):
+        say(f"exec without {stream}", one.exec_run("sh -c 'echo out; echo err >&2'", **{stream: False}))
+    lost = one.exec_run("true", workdir="relative")
+    say(
+        "exec that its node refuses",
+        lost.exit_code > 125,
+        lost.output.endswith(b"\r\n"),
+        b"HTTP" in lost.output,
+    )
     say("exec of nothing", one.exec_run("nosuch").exit_code)
     waiting = api.exec_create("one", "true", user="7")
     say("exec before its start", of(api.exec_inspect(waiting), "Running ExitCode ProcessConfig"))
