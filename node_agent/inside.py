@@ -25,6 +25,7 @@ import tarfile
 import time
 import zlib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -155,7 +156,19 @@ def write(path: str, source: BinaryIO, *, keep: bool) -> None:
         for member in tar:
             if not keep:
                 member.uid = member.gid = 0
+            _make_way(member, path)
             _unpack(tar, member, path)
+
+
+def _make_way(member: tarfile.TarInfo, path: str) -> None:
+    """Remove the file that the member replaces. tarfile would write into it: through a link into another file, and in
+    vain into a program that runs. A file that is mounted there stays, and is written into."""
+    old = Path(path, member.name.lstrip("/"))
+    if member.isdir() or (member.islnk() and old == Path(path, member.linkname.lstrip("/"))):
+        return
+    if os.path.lexists(old) and old.parent.resolve().is_relative_to(Path(path).resolve()):
+        with suppress(OSError):
+            old.unlink()
 
 
 def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:

@@ -79,3 +79,27 @@ def test_a_copied_file_keeps_its_mode(tmp_path: Path, mode: int) -> None:
     archive.seek(0)
     inside.write(str(tmp_path), archive, keep=True)
     assert (tmp_path / "file").stat().st_mode & 0o7777 == mode
+
+
+def _empty_file(name: str) -> io.BytesIO:
+    member = tarfile.TarInfo(name)
+    member.uid, member.gid = os.getuid(), os.getgid()
+    return io.BytesIO(member.tobuf() + bytes(1024))
+
+
+@pytest.mark.parametrize("link", [os.link, os.symlink])
+def test_a_file_takes_the_place_of_a_link_and_leaves_what_that_means(tmp_path: Path, link) -> None:
+    (tmp_path / "busybox").write_text("all programs")
+    link(tmp_path / "busybox", tmp_path / "ls")
+    inside.write(str(tmp_path), _empty_file("ls"), keep=True)
+    assert [(tmp_path / name).read_text() for name in ("busybox", "ls")] == ["all programs", ""]
+
+
+@pytest.mark.parametrize("name", ["../out", "up/out"])
+def test_nothing_outside_of_the_directory_makes_way(tmp_path: Path, name: str) -> None:
+    (tmp_path / "out").write_text("stays")
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in" / "up").symlink_to(tmp_path)
+    with pytest.raises(tarfile.TarError):
+        inside.write(str(tmp_path / "in"), _empty_file(name), keep=True)
+    assert (tmp_path / "out").read_text() == "stays"

@@ -153,6 +153,8 @@ def a_life():
     waiting = api.exec_create("one", "true", user="7")
     say("exec before its start", of(api.exec_inspect(waiting), "Running ExitCode ProcessConfig"))
     one.put_archive("/bin", archive({"given/file": b"text"}))
+    one.put_archive("/bin", archive({"yes": b"mine"}))
+    say("file in the place of a link", one.exec_run("cat /bin/yes"))
     say("file", of(one.get_archive("/bin/given/file")[1], "name size mode linkTarget"))
     say("changes", sorted((each["Path"], each["Kind"]) for each in one.diff()))
     refused("no such file", one.get_archive, "/nosuch")
