@@ -34,6 +34,9 @@ def why(names: tuple[str, ...]) -> int:
         cluster = await _look(client, app.now())
         answers = [each for name in names for each in await _of(client, name, cluster)]
         answers = answers if names else explaining.everything(cluster)
+        volumes = [v for v in await client.volumes() if not names or v.spec.labels.get(STACK_LABEL) in names]
+        if failed := explaining.failed_backups(volumes):
+            answers = [*(each for each in answers if names or not each.well), *failed]
         for answer in answers:
             await _show(client, answer)
         return answers

@@ -164,7 +164,8 @@ def _make_way(member: tarfile.TarInfo, path: str) -> None:
     """Remove the file that the member replaces. tarfile would write into it: through a link into another file, and in
     vain into a program that runs. A file that is mounted there stays, and is written into."""
     old = Path(path, member.name.lstrip("/"))
-    if member.isdir() or (member.islnk() and old == Path(path, member.linkname.lstrip("/"))):
+    linked = Path(path, member.linkname.lstrip("/"))
+    if member.isdir() or (member.islnk() and (old == linked or not linked.exists())):
         return
     if os.path.lexists(old) and old.parent.resolve().is_relative_to(Path(path).resolve()):
         with suppress(OSError):

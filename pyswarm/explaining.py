@@ -11,9 +11,10 @@ from dataclasses import dataclass
 from pyswarm import human
 from pyswarm.advice import advice
 from pyswarm.convergence import Progress, assess
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, terminal
+from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal
 from pyswarm.specs import STACK_LABEL
 from pyswarm.up_to_date import Known
+from pyswarm.waiting import way_out
 
 RECENT = 3600.0
 """Seconds for which a service that runs well again is asked after what ended before."""
@@ -68,7 +69,12 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     trouble = " ".join([progress.why, *(each.reason for each in progress.lagging)])
     said = [_short_of(progress, tasks, cluster), *_reasons(progress), *_failures(failures, cluster)]
     said += _update(found)
-    todo = [advice(f"{trouble} {last.status.err if last else ''}", name), *_waiting(progress), _back(found)]
+    held = next((each.reason for each in progress.lagging if way_out(each.reason)), "")
+    todo = [
+        advice(held or f"{trouble} {last.status.err if last else ''}", name),
+        *_waiting(progress),
+        _back(found),
+    ]
     return Answer(
         about=name,
         well=False,
@@ -264,3 +270,17 @@ def everything(cluster: Cluster) -> list[Answer]:
     answers += [service(each, cluster) for each in cluster.known.services.values()]
     ill = [answer for answer in answers if not answer.well]
     return ill or [Answer(about="the cluster", well=True, said=("It is well: all nodes and services are.",))]
+
+
+def failed_backups(volumes: Iterable[Volume]) -> list[Answer]:
+    """An answer for each volume whose last backup has failed."""
+    return [
+        Answer(
+            about=each.spec.name,
+            well=False,
+            said=(f"The last backup of this volume failed: {each.backups.trouble}.",),
+            todo=(f"pyswarm volume backup {each.spec.name} tries it again.",),
+        )
+        for each in volumes
+        if each.spec.backup is not None and each.backups.trouble
+    ]

@@ -76,7 +76,7 @@ class Schedule:
         end = at + HORIZON
         while at < end:
             local = at.astimezone(self.zone)
-            if not self.any_hour and self._skipped_before(at):
+            if len(self.hours) < 24 and self._skipped_before(at):
                 return at.timestamp()
             if not self._on_day(local):
                 at = self._next_day(local, at)

@@ -37,7 +37,7 @@ async def ls(call: Call) -> web.StreamResponse:
         async for part in _in_parts(client, services, first):
             # Asking for images takes longer than all the rest.
             images = await images_of(client, part) if choice.by_image else {}
-            found = [each for each in part if choice.takes(each, networks, images)]
+            found = [each for each in part if choice.takes(each, networks, images)][: choice.most]
             images = images or await images_of(client, found)
             for each in found:
                 written = await _written(client, each, sizes) if sized else None
@@ -73,6 +73,8 @@ class _Choice:
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
         self._named = [pair for pair in self._pairs if pair[0] in container_filters.PLACES]
         self._places: dict[str, Place] = {}
+        self.most = None if self._named else self._limit
+        """How many of a part, the newest first, can be among those that are asked for."""
         self.by_image = any(key in OF_IMAGE for key, _ in self._pairs)
 
     def takes(

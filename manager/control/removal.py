@@ -10,7 +10,9 @@ from manager.control import query
 from manager.control.desired import DEFAULT_NETWORK
 from manager.control.nodes import remove_node
 from manager.control.volumes import forget_copies
+from manager.orchestrator.copies import backup_secret
 from manager.planner import Transaction
+from manager.scheduler.homes import writers
 from manager.state import View
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (
@@ -71,6 +73,12 @@ def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
     if users:
         what = type(obj).__name__.lower()
         raise Conflict(f"{what} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
+    if isinstance(obj, Secret):
+        needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
+        if names := ", ".join(volume.spec.name for volume in needed):
+            raise Conflict(
+                f"secret {obj.spec.name} is in use by the backups of the following volume(s): {names}"
+            )
 
 
 def _remove_network(tx: Transaction, network: Network) -> None:

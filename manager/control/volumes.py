@@ -7,14 +7,16 @@ from dataclasses import replace
 
 from manager.control import query
 from manager.orchestrator.copies import started_from_copy, too_few
-from manager.orchestrator.moves import begun, together
+from manager.orchestrator.moves import begun, together, users
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
 from manager.scheduler.homes import held_up, roams, spread_out, writers
 from manager.state import View
+from pyswarm.constraints import node_matches
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.tasks import live
 from pyswarm.waiting import way_out
 
 
@@ -46,7 +48,15 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: it is {reason}")
     if volume.node_id == to.id:
         return volume
-    for each in together(tx.view, volume):
+    group = together(tx.view, volume)
+    for task in (task for each in group for task in users(tx.view, each.spec.name, home.id) if live(task)):
+        service = tx.view.get(Service, task.service_id)
+        if service is not None and not node_matches(wanted := service.spec.task.placement.constraints, to):
+            raise Conflict(
+                f"volume {name} cannot move to node {to.description.hostname}: service {service.spec.name} could not "
+                f"follow it ({', '.join(wanted)}): change its constraints first"
+            )
+    for each in group:
         tx.put(begun(each, to.id, volume.id, tx.now))
     return tx.view.by_name(Volume, name) or volume
 

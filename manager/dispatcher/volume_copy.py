@@ -14,6 +14,7 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from manager.dispatcher.broker import Conversation, LogBroker
+from manager.orchestrator.copies import backup_secret
 from manager.state import View
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
 from pyswarm.concurrency import beside, until_first
@@ -33,7 +34,7 @@ from pyswarm.node_commands import (
     SettleVolume,
     Still,
 )
-from pyswarm.objects import Secret, Task, Volume
+from pyswarm.objects import Task, Volume
 from pyswarm.specs import VolumeSpec
 
 REASON = 2.0
@@ -58,7 +59,7 @@ def still_of(spec: VolumeSpec) -> Still:
 def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> BackUpVolume:
     """How an agent backs the volume up. Raises Invalid when the secret is not there."""
     backup = volume.spec.backup
-    secret = view.by_name(Secret, backup.secret) if backup is not None else None
+    secret = backup_secret(view, volume)
     if backup is None or secret is None:
         named = f": there is no secret {backup.secret}" if backup is not None else ""
         raise Invalid(f"volume {volume.spec.name} has no backups{named}")

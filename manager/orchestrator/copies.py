@@ -14,8 +14,8 @@ from manager.orchestrator.moves import refuges, together, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.homes import leaving
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, NodeState, TaskState, Volume, VolumeCopy, volume_name
-from pyswarm.specs import COPY_EVERY
+from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeCopy, volume_name
+from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL
 from pyswarm.tasks import holds_resources
 
 RETRY_COPY = 60.0
@@ -201,3 +201,19 @@ def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
     """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
     return replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)], copy_trouble="")
+
+
+def backup_secret(view: View, volume: Volume) -> Secret | None:
+    """The secret of a volume's backups: by its name, or by its key in the volume's stack. Of that stack's own secrets
+    the newest version counts."""
+    backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
+    if backup is None:
+        return None
+    own = [each for each in view.secrets() if stack and each.spec.labels.get(STACK_LABEL) == stack]
+    own.sort(key=lambda each: each.meta.created_at)
+    newest = {each.spec.labels.get(VERSION_OF_LABEL, each.spec.name): each for each in own}
+    return (
+        newest.get(backup.secret)
+        or view.by_name(Secret, backup.secret)
+        or newest.get(f"{stack}_{backup.secret}")
+    )

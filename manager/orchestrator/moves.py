@@ -248,11 +248,15 @@ def _refuge(view: View, volumes: Sequence[Volume], home: Node) -> str:
 
 def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
     """The nodes that can take everybody who has one of the volumes, those with the fewest tasks first."""
-    tasks = {t.id: _successor(view, t) for v in volumes for t in users(view, v.spec.name, home.id) if live(t)}
+    tasks = {t.id: t for v in volumes for t in users(view, v.spec.name, home.id) if live(t)}
     nodes = sorted(
         (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
     )
-    return (node for node in nodes if _takes_all(view, node, list(tasks.values())))
+    present = list(tasks.values())
+    following = [_successor(view, task) for task in present]
+    # An update that fits nowhere is going to be taken back.
+    fits = following != present and any(_takes_all(view, node, following) for node in nodes)
+    return (node for node in nodes if _takes_all(view, node, following if fits else present))
 
 
 def _successor(view: View, task: Task) -> Task:

@@ -49,6 +49,8 @@ PROGRESS_DEADLINE = 600.0
 IN_PROGRESS = "update in progress"
 ROLLING_BACK = "rollback in progress"
 STOP_FIRST = " (stop-first: "
+MOST_PUT_OFF = 100
+"""Slots without a place that an update passes over: to look at all would hold up a large cluster's planner."""
 LOOK = 5.0
 """Seconds between looks at whether there is a place now for what an update has left."""
 PAUSED_LOOK = 60.0
@@ -63,7 +65,8 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
         if not held_up(context.service):
             return
         if not _can_go_on(context, slots, resting, status):
-            _make_room(context, slots)
+            if not any(_failure(context, slot, status) for slot in slots):
+                _make_room(context, slots)
             return
         status = _resume(context, status)
     todo = [slot for slot in slots if _outdated(context, slot)]
@@ -78,7 +81,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
             context, replace(status, total=len(todo), started_at=status.started_at or context.now)
         )
     flights = [task for slot in (*slots, *resting) if (task := _in_flight(context, slot, status)) is not None]
-    failures = [task for slot in slots if (task := _failure(context, slot, status)) is not None]
+    failures = [task for slot in (*slots, *resting) if (task := _failure(context, slot, status)) is not None]
     stuck = _stuck(context, slots, flights, status)
     if _too_many(context, status, len(failures) + len(stuck)):
         _act_on_failure(context, status, _reason(slots, failures, stuck, rollout_config(context.service)))
@@ -339,7 +342,7 @@ def _placeless_last(slots: Sequence[Slot], room: Room) -> Iterator[Slot]:
     """A start-first task that fits nowhere stays in flight, and would keep the slots behind it waiting."""
     last: list[Slot] = []
     for slot in slots:
-        if any(map(running, slot.live)) and room.without(slot):
+        if len(last) < MOST_PUT_OFF and any(map(running, slot.live)) and room.without(slot):
             last.append(slot)
         else:
             yield slot
@@ -412,7 +415,7 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
         old = [t for t in slot.live if running(t)]
         if heir is None or not old:
             continue
-        late = heir.rollout == "failed"
+        late = heir.rollout == "failed" or held_up(context.service)
         if not room.beside(slot) or room.without(slot) or (late and (made or any(map(_coming, slots)))):
             context.wake_at(context.service_key, context.now + PAUSED_LOOK)
             continue

@@ -448,7 +448,7 @@ def _nothing_stops_for_nothing(
     before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
 ) -> None:
     """An update does not stop what runs for a successor that no node would take. (A task whose volume somebody has
-    said to be elsewhere goes for that.)"""
+    said to be elsewhere, or that moves, goes for that.)"""
     for old, new in changed.values():
         if not isinstance(old, Task) or not isinstance(new, Task) or not (live(old) and running(old)):
             continue
@@ -464,6 +464,7 @@ def _nothing_stops_for_nothing(
             or not good_node(after, node.id)
             or not node_matches(new.spec.placement.constraints, node)
             or {*_own_volumes(new, after).values(), "", node.id} != {"", node.id}
+            or any(v.move and v.spec.name in _own_volumes(new, after) for v in after.volumes.values())
         ):
             continue
         there = any(good_node(after, n.id) and node_matches(constraints, n) for n in after.nodes.values())

@@ -10,8 +10,18 @@ import pytest
 from pyswarm import explaining
 from pyswarm.advice import advice
 from pyswarm.explaining import Answer, Cluster
-from pyswarm.objects import Finding, NodeState, NodeStatus, Service, Task, TaskState, UpdateStatus
-from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceMode, TaskSpec
+from pyswarm.objects import (
+    Finding,
+    NodeState,
+    NodeStatus,
+    Service,
+    Task,
+    TaskState,
+    UpdateStatus,
+    Volume,
+    VolumeBackups,
+)
+from pyswarm.specs import STACK_LABEL, BackupSpec, ContainerSpec, ServiceMode, TaskSpec, VolumeSpec
 from pyswarm.up_to_date import Known
 from tests.unit.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
 
@@ -126,3 +136,16 @@ def test_a_stack_tells_of_what_is_not_well_alone() -> None:
     (found,) = explaining.stack("shop", cluster([], one))
     assert (found.about, found.well) == ("web", False)
     assert [each.about for each in explaining.everything(cluster([], one))] == ["web"]
+
+
+def test_a_volume_on_a_dead_node_is_not_to_be_moved() -> None:
+    held = task(
+        1, TaskState.PENDING, err="waiting for node w1, which holds the volume data: down; copy on w2"
+    )
+    assert "volume update --node w2 data" in explained(held).todo[0]
+
+
+def test_a_failed_backup_is_not_well() -> None:
+    good = Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")))
+    (found,) = explaining.failed_backups([good, replace(good, backups=VolumeBackups(trouble="full"))])
+    assert not found.well and "failed: full" in found.said[0]
