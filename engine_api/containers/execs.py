@@ -29,6 +29,8 @@ KEPT = 1_000
 """Commands that are remembered, with how they ended."""
 NOT_STARTED = 126
 """The exit code of a command that its node has refused."""
+AFTER_THE_HEAD = 0.2
+"""Seconds before a refusal is written: docker-py loses what it reads together with the answer's head."""
 _ATTACHED = {"stdout": "AttachStdout", "stderr": "AttachStderr"}
 
 
@@ -149,6 +151,7 @@ async def start(call: Call) -> web.StreamResponse:
             in_container(call, asked.container, "exec_detach", execID=asked.id)
     except PyswarmError as error:  # too late for a status
         asked.exit_code = None if isinstance(error, Unavailable) else NOT_STARTED
+        await asyncio.sleep(AFTER_THE_HEAD)
         await connection.write(next(iter(asked.streams), ""), f"{error}\r\n".encode())
     finally:
         asked.running = False
