@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from aiohttp import web
@@ -20,13 +21,17 @@ from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
 
 async def ls(call: Call) -> web.Response:
     """Without those that are containers to docker's users."""
-    (listed, counts), usual = await both(call.client.counted(call.filters()), _usual(call))
-    status = call.flag("status")
+    (listed, counts), usual = await both(_listed(call), _usual(call))
     return answer_of(
-        _TOLD.of(each.id, each, usual, counts[each.id] if status else None)
-        for each in listed
-        if not each.spec.standalone
+        _TOLD.of(each.id, each, usual, counts.get(each.id)) for each in listed if not each.spec.standalone
     )
+
+
+async def _listed(call: Call) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
+    """Tasks are counted only for a client that asks for it."""
+    if call.flag("status"):
+        return await call.client.counted(call.filters())
+    return await call.client.services(call.filters()), {}
 
 
 def _entry(
