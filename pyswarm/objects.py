@@ -232,7 +232,7 @@ class UpdateStatus(Message):
     completed_at: float = 0.0
     message: str = ""
     progressed_at: float = 0.0
-    """When a task last got further: for the progress deadline."""
+    """When it began, or went on after a pause: for the progress deadline."""
     next_at: float = 0.0
     """Not before this time does the next batch start (delay and monitor)."""
     total: int = 0

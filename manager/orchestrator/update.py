@@ -65,10 +65,10 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
         if not held_up(context.service):
             return
         if not _can_go_on(context, slots, resting, status):
-            if not any(_failure(context, slot, status) for slot in slots):
-                _make_room(context, slots)
+            if not any(_failure(context, slot, status) for slot in slots) and _make_room(context, slots):
+                _resume(context)
             return
-        status = _resume(context, status)
+        status = _resume(context)
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
         if not todo:
@@ -133,14 +133,18 @@ def _can_go_on(
     return False
 
 
-def _resume(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
+def _resume(context: ServiceContext) -> UpdateStatus:
+    status = context.service.update_status
+    assert status is not None, "it is paused"
     back = status.state == "rollback_paused"
+    _, mark, note = status.message.partition(STOP_FIRST)
     return _write(
         context,
         replace(
             status,
             state="rollback_started" if back else "updating",
-            message=ROLLING_BACK if back else IN_PROGRESS,
+            progressed_at=context.now,
+            message=(ROLLING_BACK if back else IN_PROGRESS) + mark + note,
         ),
     )
 
@@ -253,10 +257,9 @@ def _too_long(context: ServiceContext, slots: Sequence[Slot], status: UpdateStat
 
 
 def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> float:
-    """When a task of the present spec last got RUNNING, or else the update began."""
-    return max(
-        status.started_at, *(running_since(t) for slot in slots for t in slot.live if context.clean(t)), 0.0
-    )
+    """When a task of the present spec last got RUNNING, or else the update began or went on."""
+    started = (running_since(t) for slot in slots for t in slot.live if context.clean(t))
+    return max(status.started_at, status.progressed_at, *started)
 
 
 def _act_on_failure(context: ServiceContext, status: UpdateStatus, reason: str) -> None:

@@ -29,6 +29,7 @@ def test_histories_keep_the_promises(first: int) -> None:
 
 RARE = {
     506199: "a slot has waited long enough to leave its volume, which is on its way",
+    509421: "a paused update stops a task to make room for its successor",
     605949: "a lost node has completed a job's slot whose history is full",
     611771: "another task takes the place that a paused update was waiting for",
     635842: "an update's task fails on a node that has just been paused",
