@@ -18,6 +18,7 @@ from dataclasses import dataclass
 
 from manager.control import powers
 from manager.control.desired import DEFAULT_NETWORK
+from manager.orchestrator.copies import meant_for_backups
 from manager.state import Changed, View
 from pyswarm.api import DeployRequest
 from pyswarm.errors import PermissionDenied
@@ -40,7 +41,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.rpc import Peer
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import STACK_LABEL, ServiceSpec, VolumeSpec
 
 RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
@@ -152,11 +153,20 @@ class Access:
                 raise PermissionDenied("who puts containers on the machines' own network has the role admin")
             if isinstance(changed.after, Service):
                 self._judge_service(view, changed.before, changed.after)
-            if isinstance(changed.after, Volume) and (
-                not isinstance(changed.before, Volume)
-                or changed.before.spec.driver != changed.after.spec.driver
-            ):
-                self._refuse(f"volume {changed.after.spec.name}", powers.of_driver(changed.after.spec.driver))
+            if isinstance(changed.after, Volume):
+                self._judge_volume(view, changed.before, changed.after.spec)
+            if isinstance(changed.after, Secret):
+                backed = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
+                self._refuse(f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backed])
+
+    def _judge_volume(self, view: View, before: Object | None, spec: VolumeSpec) -> None:
+        """What an administrator gave it may stay. Its commands run in the containers of whoever has it."""
+        former = before.spec if isinstance(before, Volume) else VolumeSpec()
+        self._refuse(f"volume {spec.name}", powers.of_volume(spec, former))
+        if (spec.before, spec.after) != (former.before, former.after):
+            for service in view.services_with_volume(spec.name):
+                self._judge_owner(service)
+                self._refuse(f"a command of volume {spec.name}", powers.of_task(service.spec.task))
 
     def _judge_owner(self, obj: Object) -> None:
         if isinstance(obj, (Node, Cluster)):

@@ -11,7 +11,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, TaskSpec
+from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, TaskSpec, VolumeSpec
 
 HARMLESS = frozenset(
     (
@@ -78,6 +78,16 @@ def _default(field: dataclasses.Field[Any]) -> Any:
 def _made(field: dataclasses.Field[Any]) -> Any:
     assert field.default_factory is not dataclasses.MISSING, "every field of a container has a default"
     return field.default_factory()
+
+
+def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
+    """What a volume would have that it had not. restic runs as root: its place and its variables name files of the
+    node, and programs."""
+    found = of_driver(spec.driver) if spec.driver != former.driver else []
+    new, old = spec.backup, former.backup
+    if new is not None and (old is None or (new.to, new.secret) != (old.to, old.secret)):
+        found.append("backup")
+    return found
 
 
 def of_driver(driver: Driver | None) -> list[str]:

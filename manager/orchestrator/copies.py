@@ -217,3 +217,10 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
         or view.by_name(Secret, backup.secret)
         or newest.get(f"{stack}_{backup.secret}")
     )
+
+
+def meant_for_backups(secret: Secret, volume: Volume) -> bool:
+    """Whether it is the volume's `backup_secret`, or would be without others."""
+    backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
+    names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
+    return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})

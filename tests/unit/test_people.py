@@ -47,6 +47,7 @@ from pyswarm.objects import ContainerStats, Grant, ManagerStatus, TaskState, Tas
 from pyswarm.rpc import Peer, snake
 from pyswarm.specs import (
     STACK_LABEL,
+    BackupSpec,
     ConfigSpec,
     ContainerSpec,
     DeviceMapping,
@@ -323,6 +324,33 @@ async def test_a_volume_of_an_operator_mounts_nothing_of_its_node(options, power
                 await c.create(ann, volume=volume)
         else:
             await c.create(ann, volume=volume)
+
+
+async def test_a_backups_place_and_secret_are_an_administrators_to_give():
+    async def deploy(peer, to="/backups", every=0.0, data=b"RESTIC_PASSWORD=a"):
+        volume = of("shop", "data", VolumeSpec, backup=BackupSpec(to=to, secret="key", every=every))
+        key = of("shop", "key", SecretSpec, data=data)
+        await c.deploy(peer, "shop", service(), volumes=(volume,), secrets=(key,))
+
+    async with cluster() as c:
+        ann = await c.person("ann", SHOP)
+        with pytest.raises(PermissionDenied, match="backup"):
+            await deploy(ann)
+        await deploy(ROOT)
+        await deploy(ann, every=3600.0)
+        for change in ({"to": "/etc"}, {"data": b"RESTIC_PASSWORD_COMMAND=true"}):
+            with pytest.raises(PermissionDenied, match="backup"):
+                await deploy(ann, **change)
+
+
+async def test_a_volumes_command_is_no_way_into_a_privileged_container():
+    async with cluster() as c:
+        ann = await c.person("ann", SHOP)
+        mighty = service(privileged=True, mounts=(Mount(source="shop_data", target="/data"),))
+        await c.deploy(ROOT, "shop", mighty, volumes=(of("shop", "data", VolumeSpec),))
+        hooked = of("shop", "data", VolumeSpec, copies=2, before=("sync",))
+        with pytest.raises(PermissionDenied, match=r"a command of volume shop_data .*privileged"):
+            await c.deploy(ann, "shop", mighty, volumes=(hooked,))
 
 
 async def test_the_machines_own_network_is_an_administrators_to_give():
