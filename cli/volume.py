@@ -296,7 +296,8 @@ async def back_up(app: App, client: Client, refs: tuple[str, ...]) -> None:
 async def restore(app: App, client: Client, ref: str, snapshot: str, node: str, detach: bool) -> None:
     """Go back to a backup of a volume.
 
-    Its services stop meanwhile. What the volume held is kept as a volume of its own.
+    Its services go on until the backup has come, and start again on it. What the volume held is kept as a volume of
+    its own.
     """
     del app
     found = await client.restore(await client.get(Volume, ref), snapshot, node)

@@ -19,6 +19,7 @@ from typing import Any
 from node_agent.volume_copy import Still, VolumeReceiver, VolumeSender
 from node_agent.volumes import remove_tree
 from pyswarm.errors import Invalid, MissingProgram, NotFound
+from pyswarm.moments import parse_rfc3339
 from pyswarm.specs import KEEP
 
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
@@ -39,10 +40,14 @@ class Repository:
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Raises Invalid for a line that is none of restic's variables."""
         found = {"PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"), "HOME": "/root"}
-        for line in filter(None, map(str.strip, self.secret.splitlines())):
+        for number, line in enumerate(map(str.strip, self.secret.removeprefix("\ufeff").splitlines()), 1):
+            if not line or line.startswith("#"):
+                continue
             name, equals, value = line.partition("=")
             if not equals or not _VARIABLE.match(name):
-                raise Invalid("the backup's secret has lines NAME=value alone, with restic's variables")
+                raise Invalid(
+                    f"line {number} of the backup's secret is not NAME=value with a variable of restic's"
+                )
             found[name] = value
         if not any(name.startswith("RESTIC_PASSWORD") for name in found):
             raise Invalid("the backup's secret has no RESTIC_PASSWORD, under which the backups are encrypted")
@@ -85,15 +90,24 @@ class VolumeBackups:
     async def load(self, repository: Repository, snapshot: str, target: Path) -> None:
         """Put the volume as it was in a backup, or the `latest`, at `target`. Raises NotFound when there is none."""
         async with self._room(repository.volume) as room:
-            chosen = ("--host", "pyswarm", "--tag", repository.volume)
-            await self._run(
-                repository, room, "restore", snapshot or "latest", *chosen, "--target", str(room), "--verify"
-            )
+            chosen = await self._named(repository, snapshot)
+            await self._run(repository, room, "restore", chosen, "--target", str(room), "--verify")
             if not (room / _TREE).is_dir():
                 raise NotFound(f"volume {repository.volume}: the backup {snapshot!r} has nothing of it")
             await asyncio.to_thread(remove_tree, target)
             target.parent.mkdir(parents=True, exist_ok=True)
             (room / _TREE).rename(target)
+
+    async def _named(self, repository: Repository, snapshot: str) -> str:
+        """The id of one of this volume's backups: restic would take that of any volume's. Raises NotFound."""
+        all_ = sorted(await self.list(repository), key=lambda each: parse_rfc3339(each["time"]))
+        found = all_[-1:] if snapshot in ("", "latest") else [s for s in all_ if s["id"].startswith(snapshot)]
+        if len(found) != 1:
+            last = ", ".join(f"{each['short_id']} ({each['time'][:16]})" for each in all_[-5:]) or "none"
+            raise NotFound(
+                f"{len(found) or 'none'} of its backups are called {snapshot!r}; the last ones: {last}"
+            )
+        return found[0]["id"]
 
     async def list(self, repository: Repository) -> Sequence[Mapping[str, Any]]:
         """The volume's backups, as restic tells of them."""

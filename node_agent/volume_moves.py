@@ -95,13 +95,17 @@ class VolumeMoves:
             async for piece in pieces:
                 yield piece
 
-    async def restore(self, repository: Repository, snapshot: str) -> None:
-        """Fetch a backup; `settle` puts it in the volume's place."""
+    async def restore(self, repository: Repository, snapshot: str, number: str = "") -> None:
+        """Fetch a backup, unless it has come under that `number`; `settle` puts it in the volume's place."""
         home = self._root / check_name(repository.volume)
+        received, mark = home / RECEIVED, f"restored {number}"
         async with self._arriving[repository.volume]:
-            (home / RECEIVED).unlink(missing_ok=True)
+            if number and received.exists() and received.read_text() == mark:
+                return
+            received.unlink(missing_ok=True)
             await self._backups.load(repository, snapshot, home / "arriving")
-            (home / RECEIVED).write_text("restored")
+            await flush(self._root)
+            received.write_text(mark)
 
     async def receive(self, name: str, number: str, since: str, pieces: AsyncIterator[Piece]) -> None:
         """Take in a pass. Raises Conflict when the one before it did not come whole."""

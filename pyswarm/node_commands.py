@@ -485,6 +485,8 @@ class RestoreVolume(NodeRequest[Nothing]):
     to: str
     secret: str
     snapshot: str
+    number: str = ""
+    """What has come under it is not fetched again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,16 +7,14 @@ from dataclasses import replace
 
 from manager.control import query
 from manager.orchestrator.copies import started_from_copy, too_few
-from manager.orchestrator.moves import begun, together, users
+from manager.orchestrator.moves import begun, left_behind, together, users
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
-from manager.scheduler.homes import held_up, roams, spread_out, writers
+from manager.scheduler.homes import held_up, leaving, roams, spread_out, writers
 from manager.state import View
-from pyswarm.constraints import node_matches
 from pyswarm.errors import Conflict
-from pyswarm.objects import Node, NodeState, Service, Volume, VolumeMove
+from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
-from pyswarm.tasks import live
 from pyswarm.waiting import way_out
 
 
@@ -49,13 +47,8 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     if volume.node_id == to.id:
         return volume
     group = together(tx.view, volume)
-    for task in (task for each in group for task in users(tx.view, each.spec.name, home.id) if live(task)):
-        service = tx.view.get(Service, task.service_id)
-        if service is not None and not node_matches(wanted := service.spec.task.placement.constraints, to):
-            raise Conflict(
-                f"volume {name} cannot move to node {to.description.hostname}: service {service.spec.name} could not "
-                f"follow it ({', '.join(wanted)}): change its constraints first"
-            )
+    if reason := left_behind(tx.view, group, to):
+        raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
     for each in group:
         tx.put(begun(each, to.id, volume.id, tx.now))
     return tx.view.by_name(Volume, name) or volume
@@ -74,21 +67,39 @@ def ask_for_backup(tx: Transaction, volume: Volume) -> Volume:
 
 
 def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) -> Volume:
-    """Let the volume go on from a backup: on a node, or its home, or where its services can run. Its tasks stop at
-    once. Raises Conflict when there are no backups, or no such node takes tasks."""
+    """Let the volume go on from a backup: on a node, or its home, or where its services can run. Tasks that have it go
+    on until the backup has come. Raises Conflict when there are no backups, or no such node takes these tasks."""
     name = volume.spec.name
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(name))
+    if volume.move is not None and not volume.move.snapshot:
+        raise Conflict(f"volume {name} is on its way to another node: restore it when it is there")
     wanted = query.find(tx.view, "node", node).id if node else volume.node_id
-    to = tx.view.get(Node, wanted) or next((n for n in tx.view.nodes() if not node_reason((), n)), None)
-    if to is None:
-        raise Conflict(f"volume {name} cannot be restored: no node takes tasks")
+    to = tx.view.get(Node, wanted) or _first_home(tx.view, volume)
+    home = tx.view.get(Node, volume.node_id)
+    in_use = home is not None and home.status.state == NodeState.READY and users(tx.view, name, home.id)
+    refused = f"volume {name} cannot be restored on node {to.description.hostname}"
     if reason := node_reason((), to):
-        raise Conflict(f"volume {name} cannot be restored on node {to.description.hostname}: it is {reason}")
-    move = VolumeMove(to=to.id, group=volume.id, phase="stopping", since=tx.now, snapshot=snapshot)
+        raise Conflict(f"{refused}: it is {reason}")
+    if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, [volume], to)):
+        raise Conflict(f"{refused}: {reason}")
+    phase = "copying" if in_use and not leaving(volume) else "stopping"
+    move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)
     restored = replace(volume, node_id=volume.node_id or to.id, move=move, trouble="", anywhere=False)
     tx.put(restored)
     return restored
+
+
+def _first_home(view: View, volume: Volume) -> Node:
+    """A node where the volume's services may run. Raises Conflict when there is none."""
+    services = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
+    wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
+    for node in view.nodes():
+        if not node_reason(wanted, node):
+            return node
+    raise Conflict(
+        f"volume {volume.spec.name} cannot be restored: no node takes its services; name one with --node"
+    )
 
 
 _NO_BACKUP = (

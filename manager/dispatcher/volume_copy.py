@@ -171,11 +171,13 @@ class Copy:
         """Have the source make a backup; its id."""
         return (await self._ask(self.source, asked))["snapshot"]
 
-    async def restore(self, asked: BackUpVolume, snapshot: str) -> None:
+    async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> None:
         """Have the target fetch a backup."""
         await self._ask(
             self._target,
-            RestoreVolume(name=asked.name, to=asked.to, secret=asked.secret, snapshot=snapshot),
+            RestoreVolume(
+                name=asked.name, to=asked.to, secret=asked.secret, snapshot=snapshot, number=number
+            ),
         )
 
     async def _ask(self, node: str, asked: NodeRequest[Answer]) -> Answer:

@@ -48,13 +48,13 @@ class VolumeKeeper(VolumeWork):
                 )
                 for volume in backups:
                     if volume.id not in self._working:
-                        self._working[volume.id] = group.create_task(self._back_up(volume))
+                        self._start(group, volume, self._back_up(volume))
                 for each in found:
                     id = each.volume.id
                     if (when := self._not_before.get(id, 0.0)) > now:
                         next_copy = min(next_copy, when)
                     elif id not in self._working:
-                        self._working[id] = group.create_task(self._copy(each))
+                        self._start(group, each.volume, self._copy(each))
                 with suppress(TimeoutError):
                     async with asyncio.timeout(min(LOOK, max(min(next_copy, next_backup) - now, 0.1))):
                         await self._news.wait()
@@ -83,9 +83,6 @@ class VolumeKeeper(VolumeWork):
             log.warning("volume %s cannot be copied: %s", volume.spec.name, reason)
             self._not_before[volume.id] = self._clock.now() + pause(volume)
             await self._note(volume, lambda now: replace(now, copy_trouble=reason))
-        finally:
-            del self._working[volume.id]
-            self._news.set()
 
     async def _back_up(self, volume: Volume) -> None:
         began = self._clock.now()
@@ -98,11 +95,7 @@ class VolumeKeeper(VolumeWork):
         except PyswarmError as error:
             done = replace(done, trouble=str(error) or type(error).__name__)
             log.warning("volume %s cannot be backed up: %s", volume.spec.name, done.trouble)
-        try:
-            await self._note(volume, lambda now: replace(now, backups=replace(done, asked=now.backups.asked)))
-        finally:
-            del self._working[volume.id]
-            self._news.set()
+        await self._note(volume, lambda now: replace(now, backups=replace(done, asked=now.backups.asked)))
 
     async def _bring(self, what: Due) -> None:
         """Nearly all while the volume is in use, then what is left of one moment."""

@@ -42,7 +42,7 @@ class VolumeMover(VolumeWork):
                 self._news.clear()
                 for volume in await self._controller.read(to_copy):
                     if volume.id not in self._working:
-                        self._working[volume.id] = group.create_task(self._carry_on(volume))
+                        self._start(group, volume, self._carry_on(volume))
                 await self._news.wait()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
@@ -78,9 +78,6 @@ class VolumeMover(VolumeWork):
         except (Conflict, Unavailable) as error:  # it is done again, by whoever leads then
             log.info("volume %s: how far it is could not be written down: %s", volume.spec.name, error)
             await asyncio.sleep(RETRY)
-        finally:
-            del self._working[volume.id]
-            self._news.set()
 
     async def _done(self, volume: Volume, move: VolumeMove) -> VolumeMove:
         """The move when the work of its phase is done; as it was when that broke off."""
@@ -105,6 +102,9 @@ class VolumeMover(VolumeWork):
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
             with contextlib.suppress(PyswarmError):  # then the task says so when it comes
                 await copy.prepare(task)
+        if move.snapshot:
+            await self._fetch(copy, volume, move)
+            return replace(move, phase="copied")
         there = copy_on(volume, move.to)
         known = there.known if there is not None else ""
         before = math.inf
@@ -121,8 +121,7 @@ class VolumeMover(VolumeWork):
         """Copy what is left, which nobody changes any more, and put the copy in its place."""
         known = ""
         if move.snapshot:
-            arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
-            await copy.restore(arguments, move.snapshot)
+            await self._fetch(copy, volume, move)
         else:
             known = await self._last(copy, volume, move)
         if kept := await copy.settle(volume.spec.labels):
@@ -130,6 +129,11 @@ class VolumeMover(VolumeWork):
                 lambda tx: tx.put(kept_volume(tx.view.new_id(), volume, kept, move.to))
             )
         return replace(move, phase="finished", known=known)
+
+    async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> None:
+        """Have the backup beside the volume: at once if it has been fetched for this move."""
+        arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
+        await copy.restore(arguments, move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         known = await copy.bring(self._ids.new_id(), move.known)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 
 from manager.controller import Controller
@@ -34,6 +34,16 @@ class VolumeWork:
     )
     _clearing: Background = field(init=False, default_factory=Background)
     """What is removed where it is not needed any more."""
+
+    def _start(self, group: asyncio.TaskGroup, volume: Volume, work: Coroutine[None, None, None]) -> None:
+        """The volume is free for other work when this has ended, also if it is cancelled before it begins."""
+
+        def ended(_: object) -> None:
+            del self._working[volume.id]
+            self._news.set()
+
+        self._working[volume.id] = group.create_task(work)
+        self._working[volume.id].add_done_callback(ended)
 
     def _repository(self, volume: Volume) -> asyncio.Lock:
         """Held by whoever works with the place of the volume's backups. Two who make a repository there at the same

@@ -248,15 +248,23 @@ def _refuge(view: View, volumes: Sequence[Volume], home: Node) -> str:
 
 def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
     """The nodes that can take everybody who has one of the volumes, those with the fewest tasks first."""
-    tasks = {t.id: t for v in volumes for t in users(view, v.spec.name, home.id) if live(t)}
     nodes = sorted(
         (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
     )
-    present = list(tasks.values())
+    present = _live_users(view, volumes)
     following = [_successor(view, task) for task in present]
     # An update that fits nowhere is going to be taken back.
-    fits = following != present and any(_takes_all(view, node, following) for node in nodes)
-    return (node for node in nodes if _takes_all(view, node, following if fits else present))
+    fits = following != present and any(not _refusal(view, node, following) for node in nodes)
+    return (node for node in nodes if not _refusal(view, node, following if fits else present))
+
+
+def left_behind(view: View, volumes: Sequence[Volume], to: Node) -> str:
+    """Which service could not follow the volumes to a node, and why; "" when all can."""
+    return _refusal(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
+
+
+def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
+    return list({t.id: t for v in volumes for t in users(view, v.spec.name, v.node_id) if live(t)}.values())
 
 
 def _successor(view: View, task: Task) -> Task:
@@ -268,17 +276,17 @@ def _successor(view: View, task: Task) -> Task:
     return replace(task, spec=new.spec, endpoint=new.endpoint)
 
 
-def _takes_all(view: View, node: Node, tasks: Sequence[Task]) -> bool:
+def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str:
     usage = Usage()
     for other in view.tasks_of_node(node.id):
         usage.replace(other.id, other)
     for number, task in enumerate(tasks):
         like = replace(task, node_id="")
         request = replace(request_of(like, view), volumes=(), stopping=frozenset())
-        if reason_against(
+        if reason := reason_against(
             request, node, usage.load(node.id), usage.service_counts(task.service_id).get(node.id, 0)
         ):
-            return False
+            return f"service {task.service_name} could not follow it ({reason})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
         usage.replace(f"{task.id}/{number}", placed)
-    return True
+    return ""

@@ -119,7 +119,7 @@ class VolumeCommands:
 
     async def _restore(self, asked: ask.RestoreVolume, exchange: Exchange) -> ask.Nothing:
         repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
-        await self._storage.moves.restore(repository, asked.snapshot)
+        await self._storage.moves.restore(repository, asked.snapshot, asked.number)
         return {}
 
 

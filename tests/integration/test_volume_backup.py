@@ -8,12 +8,13 @@ import subprocess
 import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from node_agent.volume_backup import Repository, VolumeBackups
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, NotFound
 from tests.integration.test_volume_copy import _fill, _seen
 
 pytestmark = [
@@ -28,7 +29,9 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
     _fill(os.fsencode(data))
     for name in ("hole", "sym"):  # restic fills holes, and knows links to names in UTF-8 alone
         (data / name).unlink()
-    repository = Repository(to=str(tmp_path / "backups"), secret="RESTIC_PASSWORD=secret\n", volume="data")
+    repository = Repository(
+        to=str(tmp_path / "backups"), secret="\ufeff# ours\r\n\r\nRESTIC_PASSWORD=secret\r\n", volume="data"
+    )
     seen: list[object] = []
 
     @asynccontextmanager
@@ -43,6 +46,9 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
     for snapshot, then in ((first, seen[0]), ("latest", seen[1])):
         await backups.load(repository, snapshot, tmp_path / "back")
         assert _seen(tmp_path / "back") == then
+    for volume, snapshot in (("another", first), ("data", "--help")):
+        with pytest.raises(NotFound, match="none of its backups"):
+            await backups.load(replace(repository, volume=volume), snapshot, tmp_path / "back")
     _die_at_work(repository, tmp_path)
     await backups.save(repository, data, still, {"last": "2"})
     assert first[:8] not in {each["short_id"] for each in await backups.list(repository)}

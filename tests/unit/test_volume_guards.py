@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from manager.control.volumes import move_volume
 from manager.orchestrator.copies import backup_secret
 from manager.state import State
 from pyswarm.client import Client
@@ -58,3 +59,14 @@ async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot
                 await client.remove("secret", "bk")
             with pytest.raises(Conflict, match="db could not follow"):
                 await client.move(await client.get(Volume, "data"), "n2")
+
+
+def test_it_goes_to_no_node_without_room_for_its_service():
+    stage = Stage()
+    for line in ("node n1 memory=4", "node n2 memory=1", "create db image=a:1 volume=data memory=3"):
+        stage.do(line)
+    (volume,) = stage.view.volumes()
+    with pytest.raises(Conflict, match="insufficient memory"):
+        stage._change(lambda tx: move_volume(tx, volume, "n2"))
+    with pytest.raises(Conflict, match="insufficient memory"):
+        stage.do("restore data n2")

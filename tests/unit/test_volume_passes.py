@@ -155,3 +155,29 @@ async def test_backups_to_the_same_place_take_turns() -> None:
         for _ in "abc":
             await made.acquire()
     assert most == 1
+
+
+async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest.MonkeyPatch) -> None:
+    ids, clock = RandomIds(), SystemClock()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    keeper = VolumeKeeper(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    begun = asyncio.Semaphore(0)
+
+    async def endless(*_: object) -> None:
+        begun.release()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Copy, "back_up", endless)
+    spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", every=3600.0))
+    volume = Volume(id="v", spec=spec, node_id="n1")
+    home, key = (
+        Node(id="n1", status=NodeStatus(state=NodeState.READY)),
+        Secret(id="s", spec=SecretSpec(name="key")),
+    )
+    async with asyncio.timeout(5), beside(controller.run(), keeper.run()):
+        await controller.loaded.wait()
+        await controller.submit(lambda tx: [tx.put(each) for each in (home, key, volume)])
+        await begun.acquire()
+        await controller.submit(lambda tx: tx.put(replace(volume, move=VolumeMove(to="n2", group="v"))))
+        await controller.submit(lambda tx: tx.put(volume))
+        assert await begun.acquire()
