@@ -21,7 +21,7 @@ from dataclasses import astuple, replace
 from pathlib import Path
 from typing import Any
 
-from node_agent import engine_socket, health, moving, shutdown
+from node_agent import engine_socket, moving, shutdown
 from node_agent.answers import Answers
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.images import ImageCommands
@@ -33,7 +33,7 @@ from node_agent.containers import Containers
 from node_agent.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.files import Files
-from node_agent.health import checks, facts
+from node_agent.health.standing import Standing
 from node_agent.identity import Identity, keep_known, with_trust
 from node_agent.images.buildah import Images
 from node_agent.log_forwarding import Forwarder
@@ -63,7 +63,7 @@ from pyswarm.limits import (
 )
 from pyswarm.log_drivers import FORWARDING
 from pyswarm.nodeconfig import NodeConfig, Trouble, keep_trouble
-from pyswarm.objects import ContainerStats, Finding, Node, NodeDescription, TaskState
+from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState
 from pyswarm.rpc import TLS
 from pyswarm.spans import timed, write_on_signal
 from pyswarm.specs import GenericResource, NodeSpec, Platform, Resources
@@ -126,8 +126,9 @@ class Agent:
         self._runtime = Conmon(
             self._paths, runtime=config.runtime, driver=config.cgroup_driver, clock=self._clock
         )
+        self._health = Standing(lambda: self._config, self._clock)
         self._description = replace(
-            describe(config, self._runtime.cgroup, cdi.read()), findings=self._findings()
+            describe(config, self._runtime.cgroup, cdi.read()), findings=self._health.findings()
         )
         node = Node(
             id=config.node_id,
@@ -174,11 +175,11 @@ class Agent:
                 self._worker.release_images,
                 self._paths.netns,
             ).handlers(),
-            VolumeCommands(self._storage, self._worker.removal).handlers(),
+            VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
             MachineCommands(
                 self._images,
                 self._storage,
-                lambda asked: health.examine(self._config, self._clock.now(), asked),
+                self._health.examine,
             ).handlers(),
             NodeCommands(self._config, self._keep, self._network).handlers(),
             ContainerCommands(
@@ -401,22 +402,21 @@ class Agent:
             devices = cdi.read()
             if tuple(devices) != self._description.devices:
                 found = describe(self._config, self._runtime.cgroup, devices)
-                self._description = replace(found, findings=self._findings())
+                self._description = replace(found, findings=self._health.findings())
                 session.reconnect()
 
     async def _follow_health(self, session: Session) -> None:
         """Tell the managers, in a new session, of what has become wrong with this machine, or right again."""
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
-            found = self._findings()
+            with contextlib.suppress(OSError):  # out of processes or files: the next look comes soon
+                await self._health.look(session.clock_offset)
+            found = self._health.findings()
             if {(f.check, f.severe) for f in found} != {
                 (f.check, f.severe) for f in self._description.findings
             }:
                 self._description = replace(self._description, findings=found)
                 session.reconnect()
-
-    def _findings(self) -> Sequence[Finding]:
-        return checks.findings(facts.at_hand(self._config, self._clock.now()))
 
     async def _rotate_logs(self) -> None:
         """And send on what is to go elsewhere."""

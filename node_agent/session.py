@@ -173,6 +173,8 @@ class Session:
         """Whether a new session was asked for: it begins without a pause, with the manager of the last one first."""
         self._ending: asyncio.Event | None = None
         """Of the session that is on, or being begun: set to end it."""
+        self.clock_offset = 0.0
+        """Seconds by which this machine is ahead of the manager, at least; behind it, if negative."""
         self.said: NodeDescription | None = None
         """What the manager of the present session was told of this node."""
         self._going_down = False
@@ -350,7 +352,10 @@ class Session:
         while True:
             period = self._period
             await asyncio.sleep(in_step(period) if near else period * self._random.uniform(0.9, 1.0))
+            sent = self._clock.now()
             response = await stub.unary("Dispatcher.Heartbeat", HeartbeatRequest(session_id=session))
+            if response.now:  # said at some time between question and answer
+                self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
             self._period = response.period
             self._heard()
 

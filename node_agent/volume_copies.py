@@ -86,6 +86,7 @@ class VolumeCopies:
             "Name": name,
             "Size": size,
             "Writer": writer.name,
+            "WriterId": writer.task_id,
             "WrittenAt": written_at,
             "CopiedAt": copied_at,
         }

@@ -562,6 +562,8 @@ class HeartbeatRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeartbeatResponse(Message):
     period: float = 1.0
+    now: float = 0.0
+    """The manager's time; 0 from older ones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -71,10 +71,7 @@ def _here(app: App) -> Mapping[str, Sequence[Finding]]:
         trouble = nodeconfig.trouble(config).text
         more = (Finding(check="managers", text=trouble, severe=True),) if trouble else ()
     now = app.now()
-    ways = tuple(
-        Way(name=host, address=host, port=int(port), what="the managers' API")
-        for host, _, port in (each.rpartition(":") for each in (config.managers if config else ()))
-    )
+    ways = health.ways_to(config.managers if config else ())
     return {socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=ways))))}
 
 

@@ -240,7 +240,7 @@ class Dispatcher:
     async def heartbeat(self, request: HeartbeatRequest, peer: Peer) -> HeartbeatResponse:
         session = self._session(request.session_id, peer)
         session.last_beat = self._clock.monotonic()
-        return HeartbeatResponse(period=self._next_period(session))
+        return HeartbeatResponse(period=self._next_period(session), now=self._clock.now())
 
     async def leave(self, request: Empty, peer: Peer) -> Empty:
         """The node has left the cluster, or its machine goes off: its containers have ended, and it is Down at once."""

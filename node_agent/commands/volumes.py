@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import aclosing
 from typing import Any
 
@@ -17,11 +17,19 @@ from node_agent.volume_uses import VolumeUse
 from pyswarm import node_commands as ask
 from pyswarm.clock import rfc3339
 from pyswarm.labels import ANONYMOUS
+from pyswarm.objects import Task
+from pyswarm.tasks import running
 
 
 class VolumeCommands:
-    def __init__(self, storage: Storage, removal: Callable[[Collection[str]], Awaitable[None]]) -> None:
-        """`removal`: see `Worker.removal`."""
+    def __init__(
+        self,
+        storage: Storage,
+        removal: Callable[[Collection[str]], Awaitable[None]],
+        tasks: Callable[[], Mapping[str, Task]],
+    ) -> None:
+        """`removal` and `tasks`: see `Worker`."""
+        self._tasks = tasks
         self._storage = storage
         self._removal = removal
 
@@ -51,7 +59,9 @@ class VolumeCommands:
             meant = [each.name for each in found if each.name in asked.names]
         else:
             meant = [each.name for each in found if not (each.anonymous or ANONYMOUS in each.labels)]
-        return [dict(row) for row in await self._storage.copies.rows(meant)]
+        rows = await self._storage.copies.rows(meant)
+        writing = {id for id, task in self._tasks().items() if running(task)}
+        return [{**row, "Open": row["WriterId"] in writing} for row in rows]
 
     async def _remove(self, asked: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
         use = await asyncio.to_thread(self._storage.uses.inspect, asked.name)

@@ -7,7 +7,7 @@ from typing import Any
 
 from node_agent.health import checks, facts
 from pyswarm.message import own_fields
-from pyswarm.node_commands import Examine
+from pyswarm.node_commands import Examine, Way
 from pyswarm.nodeconfig import NodeConfig
 
 
@@ -16,3 +16,11 @@ def examine(config: NodeConfig | None, now: float, asked: Examine) -> Sequence[M
     ways = [facts.Way(**each) for each in asked.ways]
     found = checks.findings(facts.gather(config, now, asked.now, ways, resolving=True))
     return [{each.name: getattr(one, each.name) for each in own_fields(one)} for one in found]
+
+
+def ways_to(managers: Sequence[str]) -> tuple[Way, ...]:
+    """Of their addresses, each `HOST:PORT`."""
+    places = (each.rpartition(":") for each in managers)
+    return tuple(
+        Way(name=host, address=host, port=int(port), what="the managers' API") for host, _, port in places
+    )

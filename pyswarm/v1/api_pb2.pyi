@@ -598,10 +598,12 @@ class HeartbeatRequest(_message.Message):
     def __init__(self, session_id: _Optional[str] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("period",)
+    __slots__ = ("period", "now")
     PERIOD_FIELD_NUMBER: _ClassVar[int]
+    NOW_FIELD_NUMBER: _ClassVar[int]
     period: float
-    def __init__(self, period: _Optional[float] = ...) -> None: ...
+    now: float
+    def __init__(self, period: _Optional[float] = ..., now: _Optional[float] = ...) -> None: ...
 
 class AssignmentsRequest(_message.Message):
     __slots__ = ("session_id",)

@@ -103,7 +103,7 @@ def test_each_command_is_served_by_one_room() -> None:
     config: Any = SimpleNamespace(state=Path())
     rooms = (
         ImageCommands(nothing, Path(), list, nothing, Path),
-        VolumeCommands(nothing, nothing),
+        VolumeCommands(nothing, nothing, nothing),
         MachineCommands(nothing, nothing, nothing),
         ContainerCommands(*[nothing] * 6),
         NodeCommands(config, nothing, nothing),

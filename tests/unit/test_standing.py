@@ -1,0 +1,38 @@
+"""What doctor finds stands in a node's description for as long as it is so."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+from node_agent.health import facts
+from node_agent.health.standing import WHILE_ILL, WHILE_WELL, Standing
+from pyswarm.node_commands import Examine
+from pyswarm.nodeconfig import NodeConfig
+
+
+async def test_findings_come_and_go(monkeypatch):
+    well = facts.MachineState(now=0.0, nameservers=("192.0.2.1",))
+    machine, now = replace(well, silent_nameservers=("192.0.2.1",)), 0.0
+
+    def gather(*_, resolving):
+        return machine if resolving else replace(machine, silent_nameservers=())
+
+    async def after(seconds, offset=0.0):
+        nonlocal now
+        now += seconds
+        await standing.look(offset)
+        return [(each.check, each.severe) for each in standing.findings()]
+
+    monkeypatch.setattr(facts, "gather", gather)
+    monkeypatch.setattr(facts, "at_hand", lambda *_: well)
+    standing = Standing(
+        lambda: NodeConfig(node_id="n", cluster_id="c"),
+        SimpleNamespace(now=lambda: now, monotonic=lambda: now),
+    )
+    assert await after(WHILE_WELL) == []
+    assert [each["check"] for each in standing.examine(Examine(now=now))] == ["dns"]
+    assert await after(WHILE_ILL) == await after(WHILE_ILL) == [("dns", False)]
+    machine = well
+    assert await after(WHILE_ILL) == []
+    machine = replace(well, programs={"runc": ""})
+    assert await after(WHILE_ILL, offset=-100.0) == [("clock", False)]
+    assert await after(WHILE_WELL) == [("packages", False)]
