@@ -292,6 +292,7 @@ def join(
 ) -> None:
     """Join a cluster, as a worker or a manager: the token says which."""
     from cli.machine import joining
+    from cli.node_settings import warn_of_listeners
     from pyswarm.nodeconfig import Ports
 
     app = current_app()
@@ -315,6 +316,7 @@ def join(
     )
     config = joining.join(options)
     click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
+    warn_of_listeners(config.role, {"metrics_addr": metrics_addr, "docker_addr": docker_addr})
 
 
 @click.command(cls=GoCommand)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -89,7 +90,11 @@ def up(
         join=not no_join,
     )
     click.echo(_table(made, "", False), nl=False)
-    click.echo("\nTry: pyswarm lab exec m1 pyswarm node ls")
+    which = [
+        *(("--lab", name) if name != "lab" else ()),
+        *(("--lab-dir", str(directory)) if directory else ()),
+    ]
+    click.echo(f"\nTry: pyswarm lab exec {shlex.join([*which, 'm1'])} pyswarm node ls")
 
 
 @lab.command(cls=GoCommand)

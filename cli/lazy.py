@@ -106,9 +106,11 @@ class LazyGroup(click.Group):
             return super().resolve_command(ctx, args)
         except click.UsageError as error:
             near = self._near(ctx, args)
-            if not near or "Did you mean" in error.message:
+            if not near:
                 raise
-            raise click.UsageError(f"{error.message} Did you mean {near!r}?", ctx) from None
+            raise click.UsageError(
+                f"{error.message.partition(' Did you mean')[0]} Did you mean {near!r}?", ctx
+            ) from None
 
     def _near(self, ctx: click.Context, args: list[str]) -> str | None:
         """What somebody meant who typed these words."""

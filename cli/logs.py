@@ -13,6 +13,7 @@ from cli.completion import complete
 from cli.lazy import GoCommand
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.errors import Invalid
+from pyswarm.log_levels import LEVELS, level_of
 from pyswarm.log_lines import Prefix, chosen, lines
 from pyswarm.moments import moment
 
@@ -36,6 +37,11 @@ def tail_of(text: str) -> int:
     "--grep", default="", metavar="REGEX", help="Only lines that match, of those that --tail leaves."
 )
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
+@click.option(
+    "--level",
+    type=click.Choice(LEVELS, case_sensitive=False),
+    help="Only lines that say they are this grave, or more.",
+)
 @click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names in output.")
 @click.option("--no-task-ids", is_flag=True, help="Do not include task IDs in output.")
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
@@ -57,6 +63,7 @@ async def logs(
     details: bool,
     grep: str,
     follow: bool,
+    level: str | None,
     no_resolve: bool,
     no_task_ids: bool,
     no_trunc: bool,
@@ -87,7 +94,8 @@ async def logs(
         slots = max([1, *(each.spec.mode.replicas for each in services), *(each.slot for each in tasks)])
         prefix = Prefix(nodes, not no_resolve, not no_task_ids, no_trunc, slots)
     async for message in client.logs(request):
-        if message.warning or wanted.search(message.data):
+        grave = not level or level_of(message.data.decode(errors="replace")) >= LEVELS.index(level)
+        if message.warning or (grave and wanted.search(message.data)):
             show(message, prefix, timestamps)
 
 

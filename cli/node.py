@@ -34,7 +34,15 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-@click.group(cls=LazyGroup)
+@click.group(
+    cls=LazyGroup,
+    meant={
+        **dict.fromkeys(("cordon", "pause"), "update --availability pause"),
+        **dict.fromkeys(("uncordon", "activate"), "update --availability active"),
+        "drain": "update --availability drain",
+        "label": "update --label-add",
+    },
+)
 def node() -> None:
     """Manage nodes."""
 
@@ -139,7 +147,7 @@ async def update(
     labels = {key: value for key, value in found.spec.labels.items() if key not in label_rm}
     spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
     spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
-    await node_settings.change(client, found, own)
+    await node_settings.change(client, replace(found, spec=spec), own)
     if spec != found.spec or not any(own.values()):
         await client.update(found, spec)
     click.echo(name)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli import values
+from cli.app import warn
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.node_commands import ChangeSettings
 from pyswarm.nodes import ask
@@ -87,6 +88,16 @@ async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
     if any(value not in (None, ()) for value in given.values()):
         present = await ask(client, ChangeSettings(), node=node.id)
         await ask(client, ChangeSettings(changes=changes(given, present)), node=node.id)
+        warn_of_listeners(node.spec.role, given)
+
+
+def warn_of_listeners(role: str, given: Mapping[str, Any]) -> None:
+    for name in PORTS if role == "worker" else ():
+        if given[name] not in (None, "", "none"):
+            flag = f"--{name.replace('_', '-')}"
+            warn(
+                f"{flag} takes effect when this worker is promoted: each manager answers for the whole cluster"
+            )
 
 
 async def text(client: Client, node: Node) -> str:

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 
 @click.group(
     cls=LazyGroup,
+    meant={"restart": "update --force", "stop": "scale SERVICE=0", "delete": "rm"},
     entries={
         "create": Entry("cli.service_edit:create", "Create a new service"),
         "logs": Entry("cli.logs:logs", "Fetch the logs of a service or task"),

@@ -58,7 +58,22 @@ def stack() -> None:
     """Manage stacks."""
 
 
-stack_argument = click.argument("name", metavar="STACK", shell_complete=complete_stacks())
+def _no_file(context: click.Context, parameter: click.Parameter, name: str) -> str:
+    """Of a command that reads Compose files and was given none."""
+    reads = any(each.name == "files" for each in context.command.params)
+    if (
+        reads
+        and not context.params.get("files")
+        and str(name).endswith((".yml", ".yaml"))
+        and Path(name).is_file()
+    ):
+        raise click.UsageError(
+            f"{name} is a file, not a stack's name: {context.command_path} -c {name} STACK"
+        )
+    return name
+
+
+stack_argument = click.argument("name", metavar="STACK", callback=_no_file, shell_complete=complete_stacks())
 
 
 def _each_file(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:

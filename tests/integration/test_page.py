@@ -12,6 +12,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
+from pyswarm.log_levels import level_of
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, looking
 from tests.integration.made_up import CLUSTER
@@ -76,6 +77,26 @@ def test_every_view_is_there_for_all(page):
         findings += [(path, "dark", *found) for found in _misses(page)]
     page.emulate_media(color_scheme="light")
     assert not findings
+
+
+def _with_module(page: Page, name: str, code: str, argument):
+    """The result of `code`, which has the module as `it`."""
+    found = f"new URL('{name}', document.querySelector('script[type=module]').src)"
+    return page.evaluate(f"async (given) => {{ const it = await import({found}); return {code} }}", argument)
+
+
+def test_page_and_command_line_read_the_same_levels(page):
+    lines = {
+        **dict.fromkeys(("no error here", '{"msg": "ERROR"}', "{", "level=odd"), -1),
+        **dict.fromkeys(("a TRACE b", '{"level": 20}'), 0),
+        **dict.fromkeys(('t=1 level=info msg="ERROR"', "I0102 03:04:05.6 a", '{"@l": "Information"}'), 1),
+        **dict.fromkeys(("2026/01/02 [warn] 1#1", "\x1b[33mWARN\x1b[0m a", '{"level": 40}'), 2),
+        **dict.fromkeys(("UTC [7] FATAL:  a", "F0102 03:04:05.6 a", '{"severity": "CRITICAL"}'), 3),
+    }
+    shown = _with_module(
+        page, "logtext.js", "given.map(it.plain).map((t) => it.level(t, it.fields(t)))", list(lines)
+    )
+    assert shown == list(map(level_of, lines)) == list(lines.values())
 
 
 def test_a_service_is_found_by_typing_and_scaled(manager, page):

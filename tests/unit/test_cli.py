@@ -809,6 +809,8 @@ def test_logs_of_several_and_of_what_matches(swarm: CliManager) -> None:
     ]
     assert swarm("logs", "--raw", "--grep", "^POST", "web", "web10").stdout == "POST /two\n"
     assert swarm("logs", "--raw", "--all").stdout == "GET /one\nPOST /two\n"
+    swarm.played.logs = [LogMessage(data=each) for each in (b"INFO a\n", b"b\n", b'{"level":"error"}\n')]
+    assert swarm("logs", "--raw", "--level", "WARNING", "web").stdout == '{"level":"error"}\n'
     assert "name services" in swarm("logs", code=2).stderr
     assert "invalid value for --grep" in swarm("logs", "--grep", "(", "web", code=1).stderr
     assert "(did you mean web?)" in swarm("service", "ps", "wbe", code=1).stderr

@@ -1,0 +1,47 @@
+"""How grave a line of a log says that it is; pure. The page reads lines in the browser, and a test holds both alike."""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import suppress
+
+LEVELS = ("debug", "info", "warning", "error")
+_SPELLINGS = (
+    "trace debug dbg verbose fine",
+    "info information informational notice log",
+    "warn warning wrn",
+    "error err fatal critical crit panic alert emerg emergency severe",
+)
+_WORDS = {word: rank for rank, words in enumerate(_SPELLINGS) for word in words.split()}
+_KEYS = ("level", "severity", "lvl", "levelname", "log.level", "@l")
+_COLOUR = re.compile(r"\x1b\[[0-9;:]*m")
+_SAID = (
+    re.compile(r"""\b(?:level|lvl|severity)=["']?([a-z]+)""", re.IGNORECASE),
+    re.compile(
+        r'(?:^|[\s\[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARNING|WRN|ERROR|ERR|FATAL|CRITICAL|CRIT|PANIC'
+        r'|ALERT|EMERG|SEVERE)(?=$|[\s\]):|,"])'
+    ),
+    re.compile(
+        r"[\[<](trace|debug|info|notice|warn|warning|error|err|crit|critical|alert|emerg|fatal)[\]>]",
+        re.IGNORECASE,
+    ),
+)
+_GLOG = re.compile(r"([IWEF])\d{4} \d\d:\d\d:\d\d")
+
+
+def level_of(line: str) -> int:
+    """The place in LEVELS; -1 where the line does not say."""
+    text = _COLOUR.sub("", line).rstrip("\r\n")
+    if text.startswith("{"):
+        with suppress(ValueError, RecursionError):
+            fields = json.loads(text)
+            said = next((fields[key] for key in _KEYS if fields.get(key) is not None), "")
+            if isinstance(said, (int, float)):  # pino's and bunyan's
+                return sum(said >= least for least in (30, 40, 50))
+            return _WORDS.get(str(said).lower(), -1)
+    for pattern in _SAID:
+        if found := pattern.search(text[:200]):
+            return _WORDS.get(found[1].lower(), -1)
+    letter = _GLOG.match(text)
+    return {"I": 1, "W": 2, "E": 3, "F": 3}[letter[1]] if letter else -1
