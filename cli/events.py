@@ -12,9 +12,10 @@ from cli.app import App, connected, filter_option
 from cli.lazy import GoCommand
 from cli.table import executed, parsed
 from pyswarm.api import EventMessage
-from pyswarm.clock import rfc3339_nanos
+from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.gotemplate import Struct
 from pyswarm.moments import moment
+from pyswarm.volume_state import copied_at, failing, on_its_way
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -36,6 +37,12 @@ def told(event: EventMessage) -> dict[str, str]:
             found["replicas"] = str(service.spec.mode.replicas)
         if service.update_status is not None:
             found["updatestate"] = service.update_status.state
+    if (volume := event.object.volume) is not None:
+        moments = {"copy": copied_at(volume), "backup": volume.backups.at, "startedFrom": volume.started_from}
+        found |= {"node": volume.node_id, "error": "; ".join(failing(volume).values()) or volume.trouble}
+        found |= {key: rfc3339(int(at)) for key, at in moments.items() if at}
+        if volume.move is not None:
+            found |= {on_its_way(volume): volume.move.phase, "to": volume.move.to}
     if task is not None:
         status = task.status
         found |= {"state": status.state.name.lower(), "node": task.node_id, "error": status.err}

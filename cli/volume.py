@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -29,9 +28,9 @@ from pyswarm import human
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.gotemplate import Struct
-from pyswarm.objects import NodeState, Volume
+from pyswarm.objects import Volume
 from pyswarm.specs import Driver, VolumeSpec
-from pyswarm.volumes import Copy, copies_of, remove_volume
+from pyswarm.volumes import Copy, all_copies, copies_of, remove_volume
 from pyswarm.volumes import prune as prune_volumes
 
 if TYPE_CHECKING:
@@ -136,7 +135,7 @@ async def list_volumes(app: App, client: Client, filters: tuple[str, ...], forma
     )
     base = "" if quiet else await mountpoint(client)
     wanted = not quiet and (not format or format == "table" or any(f".{key}" in format for key in OF_COPIES))
-    copies = await _all_copies(client, found) if wanted and found else ()
+    copies = await all_copies(client, found) if wanted else ()
     shown = [
         row(
             each.spec.labels,
@@ -156,27 +155,17 @@ async def list_volumes(app: App, client: Client, filters: tuple[str, ...], forma
     click.echo(formatted(shown, LAYOUT_OF_COPIES if copies else LAYOUT, format, quiet), nl=False)
 
 
-async def _all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy]:
-    """What the nodes tell, and the homes that do not answer."""
-    copies = await copies_of(client, [each.spec.name for each in volumes])
-    away = {node.id: node for node in await client.nodes() if node.status.state != NodeState.READY}
-    lost = [Copy(volume=v.spec.name, node=away[v.node_id]) for v in volumes if v.node_id in away]
-    return [*lost, *copies]
-
-
 def _copy(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
     """The fields that tell of one copy."""
     if copy is None:
         return {"Node": "", "Size": "N/A", "LastWriter": ""}
-    aside = volume.node_id not in ("", copy.node.id)
-    use = "" if not aside else " (copy)" if copy.copied_at else " (not in use)"
-    if copy.node.status.state != NodeState.READY:
-        use = " (does not answer)"
-    last = f"{copy.writer} {human.ago(copy.written_at, app.now())}" if copy.writer else ""
+    use = copy.use(volume)
+    when = "(running)" if copy.open else human.ago(copy.written_at, app.now())
+    last = f"{copy.writer} {when}" if copy.writer else ""
     return {
-        "Node": copy.node.description.hostname + use,
+        "Node": copy.node.description.hostname + (f" ({use})" if use else ""),
         "Size": "N/A" if copy.size is None else human.decimal_size(copy.size),
-        "LastWriter": f"as of {human.ago(copy.copied_at, app.now())}" if use == " (copy)" else last,
+        "LastWriter": f"as of {human.ago(copy.copied_at, app.now())}" if use and copy.copied_at else last,
     }
 
 

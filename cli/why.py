@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import click
@@ -14,7 +15,8 @@ from cli.wording import paragraph
 from pyswarm import explaining
 from pyswarm.errors import NotFound
 from pyswarm.explaining import Answer, Cluster
-from pyswarm.objects import Node, Service, Task
+from pyswarm.names import did_you_mean
+from pyswarm.objects import Node, Service, Task, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.up_to_date import Known
 
@@ -23,20 +25,19 @@ if TYPE_CHECKING:
 
 
 @click.command(cls=GoCommand)
-@click.argument("names", nargs=-1, metavar="[SERVICE|TASK|NODE|STACK]...", shell_complete=complete("service"))
+@click.argument(
+    "names", nargs=-1, metavar="[SERVICE|TASK|NODE|VOLUME|STACK]...", shell_complete=complete("service")
+)
 def why(names: tuple[str, ...]) -> int:
-    """Tell what is wrong with a service, task, node or stack, since when, and what to do; without a name, with all.
+    """Tell what is wrong with a service, task, node, volume or stack, since when, and what to do.
 
-    The exit code is 1 where something is wrong."""
+    Without a name: with all of them. The exit code is 1 where something is wrong."""
     app = current_app()
 
     async def ask(client: Client) -> list[Answer]:
         cluster = await _look(client, app.now())
         answers = [each for name in names for each in await _of(client, name, cluster)]
         answers = answers if names else explaining.everything(cluster)
-        volumes = [v for v in await client.volumes() if not names or v.spec.labels.get(STACK_LABEL) in names]
-        if failed := explaining.failed_backups(volumes):
-            answers = [*(each for each in answers if names or not each.well), *failed]
         for answer in answers:
             await _show(client, answer)
         return answers
@@ -49,25 +50,24 @@ async def _look(client: Client, now: float) -> Cluster:
         nodes={each.id: each for each in await client.nodes()},
         services={each.id: each for each in await client.services()},
     )
-    return Cluster(known=known, tasks=await client.tasks(), now=now)
+    return Cluster(known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes())
 
 
 async def _of(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
-    """What there is to say of the thing of that name: a stack, a service, a node or a task, in this order."""
+    """What to say of the thing of that name: a stack, a service, a node, a task or a volume, in this order."""
     if any(each.spec.labels.get(STACK_LABEL) == name for each in cluster.known.services.values()):
         return explaining.stack(name, cluster)
-    try:
+    with suppress(NotFound):
         return [explaining.service(await client.get(Service, name), cluster)]
-    except NotFound:
-        pass
-    try:
+    with suppress(NotFound):
         return [explaining.node(await client.get(Node, name), cluster)]
-    except NotFound:
-        pass
-    try:
+    with suppress(NotFound):
         return [explaining.task(await client.get(Task, name), cluster)]
-    except NotFound:
-        raise NotFound(f"no such service, task, node or stack: {name}") from None
+    with suppress(NotFound):
+        return [explaining.volume(await client.get(Volume, name), cluster)]
+    names = [each.spec.name for each in (*cluster.known.services.values(), *cluster.volumes)]
+    names += map(cluster.host, cluster.known.nodes)
+    raise NotFound(f"no such service, task, node, volume or stack: {name}{did_you_mean(name, names)}")
 
 
 async def _show(client: Client, answer: Answer) -> None:

@@ -22,8 +22,9 @@ from engine_api.structs import http_status
 from pyswarm.api import InfoResponse
 from pyswarm.counts import ServiceCounts, counts_of
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState
+from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
+from pyswarm.volume_state import copied_at, failing
 
 _SWARM = "container_label_com_docker_swarm_"
 _LABELS = (
@@ -68,6 +69,7 @@ class Figures:
     services: Sequence[Service] = ()
     tasks: Sequence[Task] = ()
     stats: Sequence[ContainerStats] = ()
+    volumes: Sequence[Volume] = ()
     networks: int = 0
     secrets: int = 0
     configs: int = 0
@@ -77,6 +79,7 @@ def families(figures: Figures) -> Iterator[Metric]:
     """Every metric, in the order in which it is written."""
     yield from _cluster(figures)
     yield from _services(figures)
+    yield from _volumes(figures)
     yield from _containers(figures)
     yield from _limits(figures)
     yield from _machines(figures)
@@ -103,10 +106,13 @@ def _cluster(figures: Figures) -> Iterator[Metric]:
     findings = GaugeMetricFamily(
         "pyswarm_node_findings", "What is wrong with nodes", labels=("node_name", "check", "severe")
     )
-    for each in figures.nodes:
-        for finding in each.description.findings:
-            severe = str(finding.severe).lower()
-            findings.add_metric((each.description.hostname, finding.check, severe), 1)
+    found = Counter(
+        (each.description.hostname, finding.check, str(finding.severe).lower())
+        for each in figures.nodes
+        for finding in each.description.findings
+    )
+    for labels, count in found.items():
+        findings.add_metric(labels, count)
     yield findings
     counts = {
         "services": len(figures.services),
@@ -141,6 +147,29 @@ def _services(figures: Figures) -> Iterator[Metric]:
         running.add_metric(values, count.running)
     yield desired
     yield running
+
+
+def _volumes(figures: Figures) -> Iterator[Metric]:
+    """Of the copies and the backups that volumes are to have."""
+    labels = ("volume", "kind")
+    failed = GaugeMetricFamily(
+        "pyswarm_volume_failing", "Whether the last one came to nothing", labels=labels
+    )
+    newest = GaugeMetricFamily(
+        "pyswarm_volume_saved_time_seconds",
+        "The moment of the newest one, in Unix time; 0 for none",
+        labels=labels,
+    )
+    for each in figures.volumes:
+        kinds = (
+            ("copy", each.spec.copies > 1, copied_at(each)),
+            ("backup", each.spec.backup, each.backups.at),
+        )
+        for kind, wanted, moment in kinds:
+            if wanted and each.node_id:
+                failed.add_metric((each.spec.name, kind), kind in failing(each))
+                newest.add_metric((each.spec.name, kind), moment)
+    yield from (failed, newest)
 
 
 def _to_run(service: Service, counts: ServiceCounts) -> int:
@@ -277,6 +306,7 @@ async def metrics(call: Call) -> web.Response:
         services=await client.services(),
         tasks=await client.tasks(),
         stats=await client.stats(),
+        volumes=await client.volumes(),
         networks=len(await client.networks()),
         secrets=len(await client.secrets()),
         configs=len(await client.configs()),

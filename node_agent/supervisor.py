@@ -186,7 +186,9 @@ class Supervisor:
         """Change the status, remember it, report it. The state never goes back. An end is reported by
         `_clean`, when container, namespace and ports are gone; it is remembered here, before the container
         that knows of it is removed."""
-        change = replace(self.status, state=state, timestamp=self._clock.now(), **changes)
+        goes_on = state == self.status.state and changes.keys() == {"paused"}
+        since = self.status.timestamp if goes_on else self._clock.now()
+        change = replace(self.status, state=state, timestamp=since, **changes)
         status = lifecycle.advance(self.status, change)
         self.status = status
         self._records.save_status(self.id, status)

@@ -72,7 +72,7 @@ class Progress:
     failing_task: str = ""
     """Id of a task whose log explains the failure; "" if there is none."""
     verb: str = "running"
-    """`running`, or `completed` for jobs."""
+    """`running`, or `completed` for jobs, and for services that have done what they were to do once."""
     notes: tuple[str, ...] = ()
     """What it does without: `w2 is down: ...`."""
 
@@ -182,6 +182,7 @@ def _progress(look: _Look) -> Progress:
     done = [task for _, task in found if task is not None]
     rest = [slot for slot, task in found if task is None and look.left(slot)]
     desired = look.desired()
+    over = len(done) >= desired > 0 and not rest and not any(map(running, done))
     failed = [task for task in look.tasks if task.status.state in (TaskState.FAILED, TaskState.REJECTED)]
     return Progress(
         name=look.service.spec.name,
@@ -191,7 +192,7 @@ def _progress(look: _Look) -> Progress:
         lagging=tuple(_lagging(look, slot) for slot in rest),
         since=max((running_since(task) for task in done if running(task)), default=0.0),
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
-        verb="completed" if is_job(look.service) else "running",
+        verb="completed" if is_job(look.service) or over else "running",
         notes=tuple(_notes(look)),
     )
 

@@ -1,19 +1,21 @@
-"""What is the matter with a service, a task, a node or a stack, in a few sentences. Pure.
+"""What is the matter with a service, a task, a node, a volume or a stack, in a few sentences. Pure.
 
 An answer says what is wrong and since when, what was tried, and what to do, and names the task whose log tells more.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from pyswarm import human
 from pyswarm.advice import advice
 from pyswarm.convergence import Progress, assess
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal
+from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
+from pyswarm.tasks import lost
 from pyswarm.up_to_date import Known
+from pyswarm.volume_state import copied_at, failing, on_its_way
 from pyswarm.waiting import way_out
 
 RECENT = 3600.0
@@ -41,6 +43,7 @@ class Cluster:
     known: Known
     tasks: Sequence[Task]
     now: float
+    volumes: Collection[Volume] = ()
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -63,12 +66,13 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     name = found.spec.name
     failures = sorted((t for t in tasks if t.status.state in _FAILED), key=lambda t: -t.status.timestamp)
     last = failures[0] if failures else None
+    data = [text for each in _volumes_of(found, tasks, cluster) for text in _failover(each, cluster)]
     if progress.verdict == "stable":
-        said = (_well(progress, cluster), *_scar(failures, cluster))
+        said = (_well(progress, cluster), *_scar(failures, cluster), *data)
         return Answer(about=name, well=True, said=said)
     trouble = " ".join([progress.why, *(each.reason for each in progress.lagging)])
-    said = [_short_of(progress, tasks, cluster), *_reasons(progress), *_failures(failures, cluster)]
-    said += _update(found)
+    said = [_short_of(progress, tasks, cluster), *_reasons(progress), *_failures(failures, tasks, cluster)]
+    said += [*_update(found), *data]
     held = next((each.reason for each in progress.lagging if way_out(each.reason)), "")
     todo = [
         advice(held or f"{trouble} {last.status.err if last else ''}", name),
@@ -111,23 +115,23 @@ def _scar(failures: Sequence[Task], cluster: Cluster) -> Iterable[str]:
 
 
 def _short_of(progress: Progress, tasks: Sequence[Task], cluster: Cluster) -> str:
-    since = _since(tasks)
+    since = _since(tasks, cluster)
     lasting = f", for {_span(cluster.now - since)}" if since else ""
     return f"{progress.running} of {progress.desired} {progress.verb}{lasting}."
 
 
-def _since(tasks: Iterable[Task]) -> float:
+def _since(tasks: Iterable[Task], cluster: Cluster) -> float:
     """Since when a slot is without a running task: the longest; 0 for none."""
     slots: dict[tuple[int, str], list[Task]] = {}
     for task in tasks:
         slots.setdefault((task.slot, "" if task.slot else task.node_id), []).append(task)
     empty: list[float] = []
     for group in slots.values():
-        if any(task.status.state == TaskState.RUNNING for task in group):
+        nodes = [cluster.known.node(t.node_id) for t in group if t.status.state == TaskState.RUNNING]
+        if not all(each is not None and lost(each) for each in nodes):
             continue
-        ran = [
-            task.status.finished_at or task.status.timestamp for task in group if task.status.running_since
-        ]
+        ran = [t.status.finished_at or t.status.timestamp for t in group if t.status.running_since]
+        ran += [each.status.since for each in nodes if each is not None]
         empty.append(max(ran) if ran else min(task.meta.created_at for task in group))
     return min(empty, default=0.0)
 
@@ -145,12 +149,13 @@ def _reasons(progress: Progress) -> Iterable[str]:
         yield f"{', '.join(names[:3])}{more}: {reason}."
 
 
-def _failures(failures: Sequence[Task], cluster: Cluster) -> Iterable[str]:
+def _failures(failures: Sequence[Task], tasks: Sequence[Task], cluster: Cluster) -> Iterable[str]:
     """What was tried: the tasks that came and failed, and when the next one comes."""
     if not failures:
         return
     last = failures[0]
-    times = "once" if len(failures) == 1 else f"{len(failures)} times"
+    count = max(len(failures), *(task.backoff for task in tasks))  # the history has the last ones alone
+    times = "once" if count == 1 else f"{count} times"
     yield (
         f"It was tried {times}, the last time {cluster.ago(last.status.timestamp)} on {cluster.host(last.node_id)}: "
         f"{_why(last)}."
@@ -231,12 +236,14 @@ def task(found: Task, cluster: Cluster) -> Answer:
 def node(found: Node, cluster: Cluster) -> Answer:
     name, status = found.description.hostname, found.status
     mine = [t for t in cluster.tasks if t.node_id == found.id and not terminal(t.status.state)]
+    namesakes = sum(each.description.hostname == name for each in cluster.known.nodes.values())
+    ref = found.id if namesakes > 1 else name
     said: list[str] = []
     todo: list[str] = []
     if status.state != NodeState.READY:
         why = f": {status.message}" if status.message else ""
         said.append(f"It is {status.state.name.lower()}, for {_span(cluster.now - status.since)}{why}.")
-        todo.append(f"On it: pyswarm start, pyswarm doctor. Lost for good: pyswarm node rm --force {name}.")
+        todo.append(f"On it: pyswarm start, pyswarm doctor. Lost for good: pyswarm node rm --force {ref}.")
     manager = found.manager_status
     if manager is not None and manager.reachability == "unreachable":
         said.append("The other managers cannot reach its manager.")
@@ -246,7 +253,7 @@ def node(found: Node, cluster: Cluster) -> Answer:
     well = not said
     if found.spec.availability != "active":
         said.append(f"It takes no tasks: its availability is {found.spec.availability}.")
-        todo.append(f"pyswarm node update --availability active {name}")
+        todo.append(f"pyswarm node update --availability active {ref}")
     said.append(f"{'It is well: ' if well else ''}{_tasks(len(mine))} on it.")
     return Answer(about=name, well=well, said=tuple(said), todo=tuple(todo))
 
@@ -258,6 +265,7 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
     """The services that are not well, those that others wait for first; one answer where all are."""
     mine = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
     answers = [service(each, cluster) for each in mine]
+    answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
     ill = [answer for answer in answers if not answer.well]
     if not ill:
         return [Answer(about=name, well=True, said=("It is well: all of its services are.",))]
@@ -268,19 +276,54 @@ def everything(cluster: Cluster) -> list[Answer]:
     """What is not well, nodes first; one answer where all is."""
     answers = [node(each, cluster) for each in cluster.known.nodes.values()]
     answers += [service(each, cluster) for each in cluster.known.services.values()]
+    answers += [volume(each, cluster) for each in cluster.volumes]
     ill = [answer for answer in answers if not answer.well]
     return ill or [Answer(about="the cluster", well=True, said=("It is well: all nodes and services are.",))]
 
 
-def failed_backups(volumes: Iterable[Volume]) -> list[Answer]:
-    """An answer for each volume whose last backup has failed."""
-    return [
-        Answer(
-            about=each.spec.name,
-            well=False,
-            said=(f"The last backup of this volume failed: {each.backups.trouble}.",),
-            todo=(f"pyswarm volume backup {each.spec.name} tries it again.",),
+# ---------------------------------------------------------------------------------------------- volumes
+
+
+def volume(found: Volume, cluster: Cluster) -> Answer:
+    """It is not well while what is to keep its data fails. Of a lost home its services tell, which wait for it."""
+    name, failed = found.spec.name, failing(found)
+    said = [f"The last {what} of this volume failed: {why}." for what, why in failed.items()]
+    if found.node_id:
+        down = ", which does not answer" if lost(cluster.known.node(found.node_id)) else ""
+        said.append(f"Its data are on {cluster.host(found.node_id)}{down}.")
+    if found.move is not None:
+        said.append(f"It is {on_its_way(found)} to {cluster.host(found.move.to)}: {found.move.phase}.")
+    for what, moment in (("copy", copied_at(found)), ("backup", found.backups.at)):
+        if moment:
+            said.append(f"Its newest {what} is of {cluster.ago(moment)}.")
+    said += _failover(found, cluster)
+    ways = {
+        "backup": f"pyswarm volume backup {name} starts another one.",
+        "copy": "It is tried again within a minute; pyswarm doctor --all tells what the nodes lack.",
+    }
+    return Answer(
+        about=name,
+        well=not failed,
+        said=tuple(said) or ("It has no home: each node has its own, or nobody has written to it.",),
+        todo=tuple(ways[what] for what in failed),
+    )
+
+
+def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list[Volume]:
+    names = {volume_name(task, mount) for mount in found.spec.task.container.mounts for task in tasks}
+    return [each for each in cluster.volumes if each.spec.name in names]
+
+
+def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
+    """How old the data are that a service goes on from when their node is lost."""
+    name, home = found.spec.name, cluster.known.node(found.node_id)
+    if found.copies and lost(home):
+        yield f"The volume {name} has a copy of {cluster.ago(copied_at(found))}."
+        if home is not None and found.spec.failover is not None:
+            left = home.status.since + found.spec.failover - cluster.now
+            yield f"That takes over {f'in {_span(left)}' if left > 0 else 'when its node takes tasks'}."
+    elif found.started_from:
+        yield (
+            f"The volume {name} went on from a copy of {cluster.ago(found.started_from)}, without what its former "
+            "node wrote later."
         )
-        for each in volumes
-        if each.spec.backup is not None and each.backups.trouble
-    ]

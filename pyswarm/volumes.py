@@ -36,6 +36,19 @@ class Copy:
     written_at: float = 0.0
     copied_at: float = 0.0
     """The moment that it is of, if it is a mere copy of what another node has."""
+    open: bool = False
+    """Whether the writer has it still."""
+
+    def use(self, volume: Volume) -> str:
+        """What it is to the volume, in a word or three; "" where it is what tasks find."""
+        if self.node.status.state != NodeState.READY:
+            return "does not answer"
+        if volume.node_id in ("", self.node.id):
+            return ""
+        if not self.copied_at:
+            return "not in use"
+        kept = volume.spec.copies > 1 and any(each.node_id == self.node.id for each in volume.copies)
+        return "copy" if kept else "former copy"
 
 
 async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Copy]:
@@ -54,6 +67,16 @@ async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Cop
     return sorted((c for some in found for c in some), key=lambda c: (c.volume, c.node.description.hostname))
 
 
+async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy]:
+    """What the nodes tell, and the homes that do not answer."""
+    if not volumes:
+        return ()
+    copies = await copies_of(client, [each.spec.name for each in volumes])
+    away = {node.id: node for node in await client.nodes() if node.status.state != NodeState.READY}
+    lost = [Copy(volume=v.spec.name, node=away[v.node_id]) for v in volumes if v.node_id in away]
+    return [*lost, *copies]
+
+
 def _copy(node: Node, row: Mapping[str, Any]) -> Copy:
     return Copy(
         volume=str(row.get("Name", "")),
@@ -61,6 +84,7 @@ def _copy(node: Node, row: Mapping[str, Any]) -> Copy:
         size=row.get("Size"),
         writer=str(row.get("Writer") or ""),
         written_at=parse_rfc3339(row["WrittenAt"]) if row.get("WrittenAt") else 0.0,
+        open=bool(row.get("Open")),
         copied_at=parse_rfc3339(row["CopiedAt"]) if row.get("CopiedAt") else 0.0,
     )
 

@@ -15,6 +15,7 @@ from pyswarm.client import unbox
 from pyswarm.message import own_fields
 from pyswarm.objects import Config, Network, Node, NodeState, Object, Secret, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
+from pyswarm.volume_state import failing, on_its_way
 
 Tone = Literal["good", "busy", "bad", "idle"]
 Said = tuple[str, Tone]
@@ -87,6 +88,8 @@ def _said(obj: Object, before: Object | None, *, created: bool) -> Said | None:
             return _service(obj, before if isinstance(before, Service) else None)
         case Node():
             return _node(obj, before if isinstance(before, Node) else None)
+        case Volume() if isinstance(before, Volume) and before.spec == obj.spec:
+            return _volume(obj, before)
         case Volume() | Network() | Secret() | Config():
             if created:
                 return "was created", "good"
@@ -146,6 +149,20 @@ def _image(service: Service) -> str:
     """The image with as much of its digest as people compare."""
     name, pinned, digest = service.spec.task.container.image.partition("@sha256:")
     return f"{name} ({digest[:8]})" if pinned else name
+
+
+def _volume(volume: Volume, before: Volume) -> Said | None:
+    for what, why in failing(volume).items() - failing(before).items():
+        return f"its {what} has failed: {why}", "bad"
+    if volume.started_from not in (0.0, before.started_from):
+        return "goes on from a copy", "bad"
+    if volume.move is not None and before.move is None:
+        return f"is {on_its_way(volume)}", "busy"
+    if before.move is not None and volume.move is None:
+        if volume.trouble or volume.node_id != before.move.to:
+            return f"stays as it was: {volume.trouble}".rstrip(": "), "bad"
+        return "was restored" if before.move.snapshot else "has moved", "good"
+    return ("was backed up", "good") if volume.backups.at != before.backups.at else None
 
 
 def _node(node: Node, before: Node | None) -> Said | None:

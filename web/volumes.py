@@ -6,7 +6,7 @@ from aiohttp import web
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
-from pyswarm.volumes import Copy, copies_of, remove_volume
+from pyswarm.volumes import Copy, all_copies, remove_volume
 from web.call import Call, Route, answer
 
 
@@ -16,18 +16,22 @@ async def _found(call: Call) -> Volume:
 
 async def copies(call: Call) -> web.StreamResponse:
     """What the nodes have of the volumes that the query names, of all without."""
-    names = call.texts("name") or [each.spec.name for each in await call.client.volumes()]
-    found = await copies_of(call.client, names) if names else ()
-    return answer({"copies": [_copy(each) for each in found]})
+    names = call.texts("name")
+    volumes = {v.spec.name: v for v in await call.client.volumes() if not names or v.spec.name in names}
+    found = await all_copies(call.client, list(volumes.values()))
+    return answer({"copies": [_copy(each, volumes[each.volume]) for each in found]})
 
 
-def _copy(copy: Copy) -> dict[str, object]:
+def _copy(copy: Copy, volume: Volume) -> dict[str, object]:
     return {
         "volume": copy.volume,
         "node": copy.node.id,
         "size": copy.size,
         "writer": copy.writer,
         "written_at": copy.written_at,
+        "open": copy.open,
+        "use": copy.use(volume),
+        "copied_at": copy.copied_at,
     }
 
 

@@ -19,10 +19,10 @@ from pyswarm import explaining
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
-from pyswarm.concurrency import end
+from pyswarm.concurrency import beside, end
 from pyswarm.convergence import Progress, assess
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, kind_of
+from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
 from pyswarm.up_to_date import Known
 from web.plain import brief
 
@@ -49,7 +49,7 @@ Ref = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """What there is to say of a service or a node."""
+    """What there is to say of a service, a node or a volume."""
 
     progress: Mapping[str, Any] | None
     answer: explaining.Answer | None
@@ -188,22 +188,16 @@ class Watch:
 
     async def _listen(self) -> None:
         events = cast("AsyncGenerator[EventMessage]", self._client.events(snapshot=True, brief=True))
-        fresh: list[Object] = []
-        ageing: asyncio.Task[None] | None = None
-        async with aclosing(events):
-            try:
-                async for event in events:
-                    if event.action == "synced":
-                        self._begin(fresh)
-                        fresh = []
-                        ageing = asyncio.create_task(self._age())
-                    elif ageing is None:
-                        fresh += _found(event)
-                    else:
-                        self._take(event)
-            finally:
-                if ageing is not None:
-                    ageing.cancel()
+        async with aclosing(events), beside(self._age()):
+            fresh: list[Object] = []
+            async for event in events:
+                if event.action == "synced":
+                    self._begin(fresh)
+                    fresh.clear()
+                    break
+                fresh += _found(event)
+            async for event in events:
+                self._take(event)
 
     def _forget(self) -> None:
         self._objects, self._tasks, self._said, self._synced = {}, {}, {}, False
@@ -214,7 +208,9 @@ class Watch:
         for obj in found:
             self._keep(obj)
         self._synced, self._lost = True, ""
-        self._explain({(kind, id) for kind in ("node", "service") for id in self._objects.get(kind, {})})
+        self._explain(
+            {(kind, id) for kind in ("node", "service", "volume") for id in self._objects.get(kind, {})}
+        )
         for viewer in self._viewers:
             viewer.lost = ""
             self._tell_all(viewer)
@@ -256,7 +252,7 @@ class Watch:
             viewer.news.set()
         if isinstance(obj, Task):
             self._ask_about({("service", obj.service_id)})
-        elif isinstance(obj, Service):
+        elif isinstance(obj, (Service, Volume)):
             self._ask_about({(kind, obj.id)})
         elif isinstance(obj, Node):
             self._ask_about({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
@@ -290,6 +286,9 @@ class Watch:
                 self._say((kind, id), self._of_service(obj))
             elif isinstance(obj, Node):
                 self._say((kind, id), self._of_node(obj, on[id]))
+            elif isinstance(obj, Volume):
+                answer = explaining.volume(obj, self._cluster(()))
+                self._say((kind, id), Said(None, None if answer.well else answer))
 
     def _say(self, ref: Ref, said: Said) -> None:
         if said == self._said.get(ref):
@@ -310,7 +309,8 @@ class Watch:
             cast("dict[str, Node]", self._objects.get("node", {})),
             cast("dict[str, Service]", self._objects.get("service", {})),
         )
-        return explaining.Cluster(known=known, tasks=tasks, now=self._clock.now())
+        volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
+        return explaining.Cluster(known=known, tasks=tasks, now=self._clock.now(), volumes=volumes)
 
     def _of_service(self, service: Service) -> Said:
         tasks = tuple(self._tasks.get(service.id, {}).values())

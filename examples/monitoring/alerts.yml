@@ -44,3 +44,10 @@ groups:
         annotations:
           summary: "{{ $labels.name }} uses nearly all the memory that it may have"
           what_to_do: "raise deploy.resources.limits.memory, or let it use less"
+      - alert: VolumeNotSaved
+        expr: pyswarm_volume_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last {{ $labels.kind }} of {{ $labels.volume }} came to nothing"
+          what_to_do: "pyswarm why {{ $labels.volume }}"

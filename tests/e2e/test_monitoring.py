@@ -84,6 +84,7 @@ def test_alerts_are_silent_on_a_healthy_cluster_and_fire_for_faults(shared: Clus
         "ManagersDoNotAnswer": {'up{job="pyswarm"}': 0.0},
         "ManagerUnreachable": {_one(well, "pyswarm_managers", '"unreachable"'): 1.0},
         "NodeDown": {_one(well, "swarm_manager_nodes", '"down"'): 1.0},
+        "VolumeNotSaved": {'pyswarm_volume_failing{volume="data",kind="backup"}': 1.0},
         "NodeUnwell": {finding: 1.0},
         "ContainerNearMemoryLimit": {limit.replace("spec_memory_limit", "memory_working_set"): well[limit]},
     }.items():

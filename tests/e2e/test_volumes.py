@@ -53,6 +53,7 @@ def test_data_go_where_their_service_goes(swarm: LabCluster, tmp_path: Path) -> 
     (home,) = swarm.where(swarm.wait_running("shop_db", 1))
     other = {"w1": "w2", "w2": "w1"}[home]
     swarm.cli("exec", "shop_db.1", "sh", "-c", FILL)
+    assert "shop_db.1 (running)" in swarm.cli("volume", "ls")
     held = swarm.cli("exec", "shop_db.1", "sh", "-c", LOOK)
     try:
         assert swarm.cli("volume", "move", "shop_data", other) == "shop_data\n"

@@ -43,6 +43,10 @@ MISTAKES = [
     ("node update --availability drained alpha", "'drained' is not one of", "'drain'"),
     ("secret create password", "nothing came on standard input", "name a file"),
     ("restart web", "a container belongs to its service", "pyswarm service update --force"),
+    ("node drain alpha", "No such command 'drain'", "'update --availability drain'"),
+    ("service restart web", "No such command 'restart'", "'update --force'"),
+    ("why wbe", "No such service", "did you mean web?"),
+    ("stack deploy typo.yml shop", "typo.yml is a file", "-c typo.yml STACK"),
     ("context use office", "context not found", "pyswarm context ls"),
 ]
 

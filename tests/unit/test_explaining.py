@@ -20,8 +20,18 @@ from pyswarm.objects import (
     UpdateStatus,
     Volume,
     VolumeBackups,
+    VolumeCopy,
 )
-from pyswarm.specs import STACK_LABEL, BackupSpec, ContainerSpec, ServiceMode, TaskSpec, VolumeSpec
+from pyswarm.specs import (
+    STACK_LABEL,
+    BackupSpec,
+    ContainerSpec,
+    Mount,
+    RestartPolicy,
+    ServiceMode,
+    TaskSpec,
+    VolumeSpec,
+)
 from pyswarm.up_to_date import Known
 from tests.unit.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
 
@@ -147,5 +157,39 @@ def test_a_volume_on_a_dead_node_is_not_to_be_moved() -> None:
 
 def test_a_failed_backup_is_not_well() -> None:
     good = Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")))
-    (found,) = explaining.failed_backups([good, replace(good, backups=VolumeBackups(trouble="full"))])
+    volumes = [good, replace(good, backups=VolumeBackups(trouble="full"))]
+    (found,) = explaining.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
     assert not found.well and "failed: full" in found.said[0]
+
+
+def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -> None:
+    container = ContainerSpec(mounts=(Mount(source="data", target="/data"),))
+    db = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(container=container)))
+    spec = VolumeSpec(name="data", copies=2, failover=50.0)
+    data = Volume(id="v", spec=spec, node_id="n1", copies=(VolumeCopy(node_id="n2", at=115.0),))
+    down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=130.0))
+    tasks = [task(1, RUNNING, TaskState.SHUTDOWN, age=50, node="n1"), task(1, TaskState.PENDING)]
+    assert explaining.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
+        "0 of 1 running, for 30 seconds.",
+        "The volume data has a copy of 45 seconds ago.",
+        "That takes over in 20 seconds.",
+    )
+    after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
+    assert "went on from a copy of 45 seconds ago" in explaining.service(db, after).said[-1]
+
+
+def test_tries_are_counted_beyond_the_history() -> None:
+    found = explained(
+        replace(task(1, TaskState.READY), backoff=5), task(1, FAILED, TaskState.SHUTDOWN, age=9)
+    )
+    assert "tried 5 times" in " ".join(found.said)
+
+
+def test_what_was_to_run_once_has_completed() -> None:
+    once = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(restart=RestartPolicy(condition="none"))))
+    assert explained(task(1, COMPLETE), of=once).said == ("It is well: 1 of 1 completed.",)
+
+
+def test_one_of_two_nodes_with_a_name_is_called_by_its_id() -> None:
+    former = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
+    assert "node rm --force former" in explaining.node(former, cluster(former=former)).todo[0]

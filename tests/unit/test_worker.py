@@ -765,9 +765,9 @@ async def test_a_paused_container_is_not_asked_for_its_health_and_goes_on_before
     check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=1)
     async with bench.agent() as worker:
         await worker.apply(full(task(healthcheck=check)))
-        await bench.reaches("t1", S.RUNNING)
+        since = (await bench.reaches("t1", S.RUNNING)).timestamp
         await worker.pause("t1", True)
-        assert bench.last("t1").paused
+        assert bench.last("t1").paused and bench.last("t1").timestamp == since
         with pytest.raises(Conflict, match="already paused"):
             await worker.pause("t1", True)
         bench.machine.probes["t1"] = [(1, "frozen")]

@@ -128,14 +128,15 @@ customElements.define(
         { key: `${kind}/${id}` },
         icon(going && kind === "service" ? "restart" : "warn"),
         h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "what" }, h("p", {}, text), todo[0] && !(going && kind === "service") && h("p", { class: "todo" }, sentence(todo[0]))),
+        h("div", { class: "what" }, h("p", {}, sentence(text)), todo[0] && !(going && kind === "service") && h("p", { class: "todo" }, sentence(todo[0]))),
         log && h("a", { class: "button", href: `/logs?of=${log}` }, icon("logs"), "Log"),
       );
     }
 
     #sum(nodes, tasks) {
       const ready = nodes.filter((node) => stateOfNode(node) === "ready").length;
-      const running = tasks.filter((task) => stateOf(task) === "running").length;
+      const down = new Set(nodes.filter((node) => stateOfNode(node) === "down").map((node) => node.id));
+      const running = tasks.filter((task) => stateOf(task) === "running" && !down.has(task.node_id)).length;
       const up = ready === nodes.length ? plural(nodes.length, "node") : `${ready} of ${plural(nodes.length, "node")} ready`;
       return `${up} · ${plural(cluster.all("service").length, "service")} · ${plural(running, "task")} running`;
     }

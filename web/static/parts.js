@@ -159,7 +159,7 @@ export function copied(text, label = "Copy") {
 
 /** Sentences of the managers, in which commands stand out. */
 export function sentence(text) {
-  return text.split(/(pyswarm [a-z][^.;:,]*?(?=[.;:,]|$| tells| shows| brings| starts| takes))/).map((part, i) => (i % 2 ? h("code", {}, part) : part));
+  return text.split(/(`pyswarm [^`]+`|pyswarm [a-z][^.;:,]*?(?=[.;:,]|$| tells| shows| brings| starts| takes))/).map((part, i) => (i % 2 ? h("code", {}, part.replaceAll("`", "")) : part));
 }
 
 /** What is wrong with a service or a node, why, and what to do. */
@@ -170,7 +170,7 @@ export function troubleOf(kind, id) {
     "div",
     { class: `trouble${trouble.going ? " going" : ""}`, key: "trouble" },
     icon(trouble.going ? "restart" : "warn"),
-    h("div", { class: "grow" }, h("p", {}, h("strong", {}, trouble.said[0])), trouble.said.slice(1).map((text) => h("p", {}, text)), trouble.todo.map((text) => h("p", { class: "todo" }, sentence(text)))),
+    h("div", { class: "grow" }, h("p", {}, h("strong", {}, trouble.said[0])), trouble.said.slice(1).map((text) => h("p", {}, sentence(text))), trouble.todo.map((text) => h("p", { class: "todo" }, sentence(text)))),
     trouble.log_of && h("a", { class: "button", href: `/logs?of=${trouble.log_of}` }, icon("logs"), "Its last words"),
   );
 }

@@ -17,16 +17,21 @@ function users(volume) {
   return cluster.all("service").filter((service) => (service.spec.task?.container?.mounts ?? []).some((mount) => (mount.type ?? "volume") === "volume" && names.has(mount.source)));
 }
 
+function about(copy) {
+  const said = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size not known yet";
+  return copy.use && copy.copied_at ? [`${said} of `, since(copy.copied_at), " ago"] : said;
+}
+
 customElements.define(
   "view-volumes",
   class extends View {
-    watches = ["volume", "service", "node"];
+    watches = ["volume", "service", "node", "said"];
     ticks = true;
     #copies = null; // as the nodes told when it was opened
-    #asked = -1;
+    #asked = "";
 
     #ask() {
-      const version = cluster.version("volume");
+      const version = `${cluster.version("volume")} ${cluster.all("node").map(stateOfNode)}`;
       if (this.#asked === version || !cluster.synced) return;
       this.#asked = version;
       ask("GET", "/api/volumes/copies").then(
@@ -71,7 +76,7 @@ customElements.define(
         h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, volume.spec.name), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
         h("td", { "data-label": "Data" }, h("div", {}, this.#place(volume, copies))),
         h("td", { "data-label": "Used by" }, h("div", {}, users(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
-        h("td", { "data-label": "Last written", class: "muted" }, last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
+        h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer}, which runs` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
         h(
           "td",
           { class: "end" },
@@ -87,10 +92,13 @@ customElements.define(
     }
 
     #place(volume, copies) {
-      const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, copy.size === null ? "size not known yet" : size(copy.size), volume.node_id && volume.node_id !== copy.node ? ", not in use" : "")));
+      const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, about(copy))));
       if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "nowhere yet"));
       if (volume.move) rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", word: `to ${nameOf(cluster.get("node", volume.move.to))}: ${volume.move.phase ?? "copying"}` })));
       if (volume.trouble) rows.push(h("p", { key: "trouble", class: "bad-text small" }, volume.trouble));
+      if (volume.backups?.at) rows.push(h("p", { key: "backup", class: "muted" }, "backed up ", since(volume.backups.at), " ago"));
+      const { trouble } = cluster.said("volume", volume.id);
+      if (trouble) rows.push(h("p", { key: "failing", class: "bad-text small" }, trouble.said[0]));
       return rows;
     }
   },

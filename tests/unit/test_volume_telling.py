@@ -1,0 +1,41 @@
+"""What becomes of a volume is told wherever people look."""
+
+from dataclasses import replace
+
+import pytest
+
+from cli.events import told
+from engine_api.metrics import Figures, exposition
+from pyswarm.api import EventMessage, InfoResponse, ObjectBox
+from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, VolumeCopy, VolumeMove
+from pyswarm.specs import BackupSpec, VolumeSpec
+from pyswarm.volumes import Copy
+from tests.unit.test_rest_metrics import samples, value
+from web.happenings import Narrator
+
+SPEC = VolumeSpec(name="data", copies=2, backup=BackupSpec(to="/b", secret="s"))
+DATA = Volume(id="v", spec=SPEC, node_id="n1", copies=(VolumeCopy(node_id="n2", at=5.0),))
+FAILED = replace(DATA, backups=VolumeBackups(trouble="full"))
+
+
+def test_metrics():
+    found = samples(exposition(Figures(info=InfoResponse(), volumes=[FAILED])).decode())
+    assert [value(found, "pyswarm_volume_failing", kind=kind) for kind in ("backup", "copy")] == [1, 0]
+    assert value(found, "pyswarm_volume_saved_time_seconds", kind="copy") == 5.0
+
+
+def test_events():
+    steps = (DATA, FAILED, replace(DATA, move=VolumeMove(to="n2", group="v")), replace(DATA, node_id="n2"))
+    events = [EventMessage(action="update", kind="volume", object=ObjectBox(volume=each)) for each in steps]
+    said = [each["said"] for each in map(Narrator().tell, events)]
+    assert said[1:] == ["its backup has failed: full", "is moving", "has moved"]
+    assert (told(events[1])["error"], told(events[2])["moving"]) == ("full", "copying")
+
+
+@pytest.mark.parametrize(
+    ("node", "at", "use"),
+    [("n1", 0, ""), ("n2", 5, "copy"), ("n3", 4, "former copy"), ("n3", 0, "not in use")],
+)
+def test_what_a_node_has_of_it(node, at, use):
+    there = Node(id=node, status=NodeStatus(state=NodeState.READY))
+    assert Copy(volume="data", node=there, copied_at=at).use(DATA) == use
