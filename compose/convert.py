@@ -424,7 +424,24 @@ class _Converter:
                     link_local=tuple(said.link_local_ips),
                 )
             )
-        return tuple(sorted(found, key=lambda attachment: attachment.target))
+        return self._with_macs(name, service, sorted(found, key=lambda attachment: attachment.target))
+
+    def _with_macs(
+        self, name: str, service: model.Service, found: Sequence[NetworkAttachmentSpec]
+    ) -> tuple[NetworkAttachmentSpec, ...]:
+        """The service's own `mac_address` is for its network with the highest priority, and for one task."""
+        if not service.mac_address:
+            return tuple(found)
+        if not found or not parts.single(service):
+            self._report.warn(
+                "ignored: it is for a service of one task on a network of the stack",
+                f"{child_path('services', name)}.mac_address",
+                self._project.position("services", name, "mac_address"),
+            )
+            return tuple(found)
+        first = max(found, key=lambda each: each.priority)
+        own = replace(first, mac_address=first.mac_address or service.mac_address)
+        return tuple(own if each is first else each for each in found)
 
     def _ports(
         self, name: str, path: str, service: model.Service, deploy: model.Deploy

@@ -77,6 +77,7 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.volumes_from": _differs(
         "the other service's mounts are added; volumes are shared on the same node"
     ),
+    "services.*.networks.*.driver_opts": _warned("an interface takes no options: use sysctls"),
     "services.*.networks.*.link_local_ips": _differs("each task has them; containers on its node reach them"),
     "services.*.volumes.*.bind.selinux": _warned("files are not relabelled"),
     "services.*.volumes.*.consistency": _warned("it is for Docker Desktop only"),

@@ -36,7 +36,10 @@ _PLACES: Sequence[tuple[str, tuple[str, ...]]] = (
     ("schedule", ("x-pyswarm", "schedule")),
     ("volumes", ("x-pyswarm",)),
     ("depends_on", ("depends_on",)),
-    *((name, (name,)) for name in ("hostname", "pid", "ipc", "uts", "userns_mode", "ulimits")),
+    *(
+        (name, (name,))
+        for name in ("hostname", "pid", "ipc", "uts", "userns_mode", "ulimits", "mac_address", "networks")
+    ),
 )
 """Beginnings of fields in specs, and where a service says them. The first that fits counts."""
 _MOUNT = re.compile(r"mounts\[(\d+)\]")

@@ -74,6 +74,7 @@ ULIMITS = (
     *("rtprio", "rttime", "sigpending", "stack"),
 )
 """Of getrlimit(2)."""
+_MAC = re.compile(r"(?!(00:){5}00)[0-9a-f][02468ace](:[0-9a-f]{2}){5}", re.IGNORECASE)
 _TEMPLATE = re.compile(r"\{\{.*?\}\}")
 _ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster")
 
@@ -256,6 +257,7 @@ def _service(spec: ServiceSpec, problems: Problems) -> None:
     _mode(spec, problems)
     _updates(spec, problems)
     _endpoint(spec, problems)
+    _attachments(spec.task, problems)
     if any(d.service == spec.name for d in spec.depends_on):
         problems.append(f"depends_on: {spec.name} cannot depend on itself")
 
@@ -522,3 +524,30 @@ def _port(where: str, port: PortConfig, problems: Problems) -> None:
         problems.append(f"{where}.target: must be from 1 to 65535, is {port.target_port}")
     if not 0 <= port.published_port <= 65535:
         problems.append(f"{where}.published: must be from 0 to 65535, is {port.published_port}")
+    if port.host_ip and not is_ip(port.host_ip):
+        problems.append(f"{where}.host_ip: {port.host_ip!r} is not an IP address")
+
+
+def _attachments(task: TaskSpec, problems: Problems) -> None:
+    """Every node of a network is told of its members' addresses: one that cannot be read would hold them all up."""
+    macs = {f"networks[{index}].mac_address": each.mac_address for index, each in enumerate(task.networks)}
+    for where, mac in {"mac_address": task.container.mac_address, **macs}.items():
+        if mac and not _MAC.fullmatch(mac):
+            problems.append(
+                f"{where}: {mac!r} is not the address of one interface, such as 02:42:ac:11:00:02"
+            )
+    for index, each in enumerate(task.networks):
+        for ip in each.link_local:
+            if not is_ip(ip):
+                problems.append(f"networks[{index}].link_local_ips: {ip!r} is not an IP address")
+        if not re.fullmatch(r"[\w.@-]{0,15}", each.interface_name, re.ASCII):
+            problems.append(f"networks[{index}].interface_name: at most 15 letters, digits, '.', '_' and '-'")
+
+
+def is_ip(text: str) -> bool:
+    """Of either version, and nothing else: nodes write it into their packet rules."""
+    try:
+        ipaddress.ip_address(text)
+    except ValueError:
+        return False
+    return re.fullmatch(r"[\w.:%-]+", text) is not None

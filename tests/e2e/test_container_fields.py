@@ -87,6 +87,7 @@ services:
     memswap_limit: 128m
     mem_swappiness: 7
     device_cgroup_rules: ["c 1:5 r"]
+    mac_address: "02:00:00:00:00:06"
     networks:
       default: {}
       lan:
@@ -116,7 +117,7 @@ ELSEWHERE = {
     "tests/e2e/test_orchestration.py": "depends_on healthcheck restart scale x-pyswarm",
     "tests/unit/test_worker.py": "pre_stop",
     "tests/unit/test_log_forwarding.py": "logging",
-    "tests/compose/corpus": "attach build container_name cpu_count develop expose extends label_file mac_address "
+    "tests/compose/corpus": "attach build container_name cpu_count develop expose extends label_file "
     "models profiles provider pull_policy use_api_socket volumes_from",
 }
 """Fields of a service that a container does not show, or that need a machine of their own: where they are tested."""
@@ -178,6 +179,7 @@ SEEN_BY_MORE = {
     "tr '\\0' ' ' </proc/1/cmdline": "sleep 1000",
     "readlink /proc/1/fd/0 | cut -d: -f1": "pipe",
     "grep Cpus_allowed_list /proc/self/status": "Cpus_allowed_list:\t0",
+    "cat /sys/class/net/eth0/address": "02:00:00:00:00:06",
     "cat /sys/class/net/lan0/address": "02:00:00:00:00:07",
     "ip -4 -o addr show lan0 | tr -s ' ' | cut -d' ' -f4 | xargs": "10.99.7.7/24 169.254.7.7/16",
     "ping -c1 -W3 friend | head -1 | cut -d' ' -f2": "friend",

@@ -12,6 +12,7 @@ from node_agent.network.plan.rules import Ruleset, balance
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig
+from pyswarm.validate import is_ip
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -204,7 +205,7 @@ def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
 
 def _serves(host_ip: str) -> bool:
     """Ports are published on IPv4; `::` is every address, and so theirs too."""
-    return is_v4(bound_host(host_ip))
+    return not bound_host(host_ip) or (is_v4(host_ip) and is_ip(host_ip))
 
 
 def _key(port: PortConfig) -> tuple[str, str, int]:
