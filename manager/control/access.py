@@ -25,6 +25,7 @@ from pyswarm.errors import PermissionDenied
 from pyswarm.labels import LENT_TO
 from pyswarm.lan_networks import lan_of
 from pyswarm.objects import (
+    SLOT_OF_LABEL,
     Cluster,
     Config,
     Grant,
@@ -41,7 +42,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.rpc import Peer
-from pyswarm.specs import STACK_LABEL, ServiceSpec, VolumeSpec
+from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, VolumeSpec
 
 RANK: Mapping[PersonRole, int] = {"viewer": 1, "operator": 2, "admin": 3}
 
@@ -118,7 +119,7 @@ class Access:
 
     # ------------------------------------------------------------------------------ writing
 
-    def judge_stack(self, request: DeployRequest) -> None:
+    def judge_stack(self, view: View, request: DeployRequest) -> None:
         """Raises PermissionDenied unless they may deploy the stack. Names of others are refused before anything is
         compared with what has them: whether a secret has this content is nobody's to ask."""
         if self.may("operator"):
@@ -134,6 +135,8 @@ class Access:
                     f"{self.name} may not deploy {spec.name}: the names of stack {request.stack} begin with "
                     f"{request.stack}_ (what is there already and lent to it is `external`)"
                 )
+        for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
+            self.judge_owner(found)
 
     def judge(self, view: View, changes: Iterable[Changed]) -> None:
         """Raises PermissionDenied unless they may have changed all of this."""
@@ -144,8 +147,8 @@ class Access:
                 continue
             for obj in (changed.before, changed.after):
                 if obj is not None:
-                    self._judge_owner(obj)
-            if changed.before is None:
+                    self.judge_owner(obj)
+            if changed.before is None or _called(changed.before) != _called(changed.obj):
                 self._judge_name(changed.obj)
             if isinstance(changed.after, Network) and changed.after.spec.ingress:
                 raise PermissionDenied("the routing mesh's network is an administrator's to change")
@@ -165,10 +168,13 @@ class Access:
         self._refuse(f"volume {spec.name}", powers.of_volume(spec, former))
         if (spec.before, spec.after) != (former.before, former.after):
             for service in view.services_with_volume(spec.name):
-                self._judge_owner(service)
+                self.judge_owner(service)
                 self._refuse(f"a command of volume {spec.name}", powers.of_task(service.spec.task))
 
-    def _judge_owner(self, obj: Object) -> None:
+    def judge_owner(self, obj: Object) -> None:
+        """Raises PermissionDenied unless it is theirs to change."""
+        if self.grants is None:
+            return
         if isinstance(obj, (Node, Cluster)):
             raise PermissionDenied(
                 f"{self.name} may not change the {kind_of(obj)}: that needs the role admin"
@@ -183,11 +189,12 @@ class Access:
 
     def _judge_name(self, obj: Object) -> None:
         """Who has one stack takes no name that another one may need."""
-        stack, name = stack_of(obj), unique_name(obj)
-        if name and not self.may("operator") and not name.startswith(f"{stack}_"):
-            raise PermissionDenied(
-                f"{self.name} may not call a {kind_of(obj)} {name}: the names of stack {stack} begin with {stack}_"
-            )
+        stack = stack_of(obj)
+        for name in (unique_name(obj), *_derived_from(obj)):
+            if name and not self.may("operator") and not name.startswith(f"{stack}_"):
+                raise PermissionDenied(
+                    f"{self.name} may not call a {kind_of(obj)} {name}: the names of stack {stack} begin with {stack}_"
+                )
 
     def _judge_ports(self, view: View, before: Object | None, after: Service) -> None:
         """A published port takes what comes to the node under its number: sign-ins meant for others must not be."""
@@ -210,19 +217,7 @@ class Access:
             return
         self._refuse(f"service {after.spec.name}", powers.of_task(after.spec.task))
         if not self.may("operator"):
-            stack = stack_of(after)
-            for obj in _used(view, after.spec):
-                if stack_of(obj) != stack and not _lent(obj, stack):
-                    raise PermissionDenied(
-                        f"service {after.spec.name} may not use {kind_of(obj)} {_name(obj)}, which is not of stack "
-                        f"{stack}: an administrator can lend it with the label {LENT_TO}={stack}"
-                    )
-            for name in _unknown_volumes(view, after.spec):
-                if not name.startswith(f"{stack}_"):
-                    raise PermissionDenied(
-                        f"service {after.spec.name} may not use volume {name}: the names of stack {stack} begin with "
-                        f"{stack}_"
-                    )
+            _judge_uses(view, after.spec, stack_of(after))
 
     def _refuse(self, what: str, reasons: list[str]) -> None:
         if reasons:
@@ -230,6 +225,27 @@ class Access:
                 f"{what} wants more of its node than {self.name} may give it ({', '.join(reasons)}): that needs the "
                 "role admin"
             )
+
+
+def _judge_uses(view: View, spec: ServiceSpec, stack: str) -> None:
+    """Raises PermissionDenied for a service that reaches out of its stack."""
+    refused, container = f"service {spec.name} may not use", spec.task.container
+    for obj in _used(view, spec):
+        if stack_of(obj) != stack and not _lent(obj, stack):
+            raise PermissionDenied(
+                f"{refused} {kind_of(obj)} {_name(obj)}, which is not of stack {stack}: an administrator can lend it "
+                f"with the label {LENT_TO}={stack}"
+            )
+    for name in _unknown_volumes(view, spec):
+        if not name.startswith(f"{stack}_"):
+            raise PermissionDenied(f"{refused} volume {name}: the names of stack {stack} begin with {stack}_")
+    for labels in (mount.volume_labels for mount in container.mounts):
+        if labels.get(STACK_LABEL, stack) != stack or SLOT_OF_LABEL in labels:
+            raise PermissionDenied(f"{refused} labels that make a volume somebody else's")
+    for link in container.links if spec.standalone else ():  # it is given the other one's variables
+        other = view.service_named(link.partition(":")[0])
+        if other is None or stack_of(other) != stack:
+            raise PermissionDenied(f"{refused} the link {link}: stack {stack} has no such container")
 
 
 def access_of(view: View, peer: Peer, now: float) -> Access:
@@ -290,6 +306,16 @@ def _name(obj: Object) -> str:
     return unique_name(obj) or obj.id
 
 
+def _called(obj: Object) -> tuple[str, ...]:
+    return stack_of(obj), _name(obj), *_derived_from(obj)
+
+
+def _derived_from(obj: Object) -> list[str]:
+    """Names of what it is a version, or a slot's own, of: a deploy that changes those changes it."""
+    labels = obj.spec.labels if isinstance(obj, (Volume, Secret, Config)) else dict[str, str]()
+    return [labels[key] for key in (SLOT_OF_LABEL, VERSION_OF_LABEL) if key in labels]
+
+
 def _no_wish(changed: Changed) -> bool:
     """What follows from a change of something else: a node forgets the copies of a volume that was removed."""
     before, after = changed.before, changed.after
@@ -299,9 +325,11 @@ def _no_wish(changed: Changed) -> bool:
 
 
 def _run(spec: ServiceSpec) -> object:
-    """What decides about the power of a service's containers."""
+    """What decides about the power of a service's containers; of those that have any, also where they run, who reaches
+    them, and the labels that their templates read."""
     task = spec.task
-    return task.container, task.networks, task.runtime, task.log_driver
+    more = (task.placement, spec.endpoint, spec.labels) if powers.of_task(task) else ()
+    return task.container, task.networks, task.runtime, task.log_driver, spec.standalone, more
 
 
 NODE_PORTS = frozenset((22, *range(2375, 2381)))
@@ -309,13 +337,18 @@ NODE_PORTS = frozenset((22, *range(2375, 2381)))
 
 
 def _own_ports(view: View) -> frozenset[int]:
-    """TCP ports at which the nodes themselves are reached."""
+    """Ports at which the nodes themselves are reached."""
     said = [view.cluster.spec.ui_addr] if view.cluster is not None else []
     for node in view.nodes():
         if node.manager_status is not None:
             said += [node.manager_status.addr, node.manager_status.api]
     found = (address.rpartition(":")[2] for address in said)
-    return NODE_PORTS | {int(port) for port in found if port.isdecimal()}
+    tunnel = view.cluster.spec.data_path_port if view.cluster is not None else 0
+    return (
+        NODE_PORTS
+        | ({tunnel, tunnel + 1} if tunnel else set[int]())
+        | {int(port) for port in found if port.isdecimal()}
+    )
 
 
 def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:

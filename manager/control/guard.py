@@ -101,6 +101,8 @@ class Guard:
                 f"{access.name} may not enter {query.display_name(task)}: that needs the role operator for its stack, "
                 "and admin where it has rights on its node"
             )
+        if first.start.privileged:
+            access.need("admin", "run a privileged command")
         return replace(first, start=replace(first.start, task=task.id))
 
     # ------------------------------------------------------------------------------ rights that change

@@ -8,6 +8,7 @@ used. Pure.
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -47,6 +48,10 @@ TMPFS_OPTIONS = frozenset(_TMPFS.split())
 OWN = ("", "private", "none", "shareable")
 """Words for a namespace of the container's own."""
 LOCAL_LOGS = ("", "none", "local", "json-file", "journald")
+_SERVER = re.compile(r"((udp|tcp|tcp\+tls)://)?[\w.:\[\]-]*")
+_LOG_FILES = ("syslog-tls-ca-cert", "syslog-tls-cert", "syslog-tls-key")
+_PLACEHOLDER = re.compile(r"\{\{ *\.(Task\.(Slot|ID|Name)|Service\.(ID|Name)|Node\.(ID|Hostname)) *\}\}")
+"""What a volume's name may have of a template. Others become any text on the node, where nobody judges them."""
 
 
 def of_task(task: TaskSpec) -> list[str]:
@@ -57,9 +62,16 @@ def of_task(task: TaskSpec) -> list[str]:
         found.append(f"runtime: {task.runtime}")
     if task.log_driver is not None and task.log_driver.name not in LOCAL_LOGS:
         found += [
-            f"logging: {key}" for key, value in task.log_driver.options.items() if "unix" in value.lower()
+            f"logging: {key}" for key, value in task.log_driver.options.items() if _of_the_node(key, value)
         ]
     return found
+
+
+def _of_the_node(key: str, value: str) -> bool:
+    """Whether an option of a log driver names a file or a socket there."""
+    return key in _LOG_FILES or (
+        key.endswith("address") and ("unix" in value.lower() or not _SERVER.fullmatch(value))
+    )
 
 
 def _of_field(container: ContainerSpec, field: dataclasses.Field[Any]) -> Iterable[str]:
@@ -96,11 +108,15 @@ def of_driver(driver: Driver | None) -> list[str]:
         return []
     if driver.name not in ("", "local"):
         return [f"driver: {driver.name}"]
-    options = {key.lower(): value for key, value in driver.options.items()}
+    options = driver.options
     if not options:
         return []
     if options.get("type") != "tmpfs":
         return [f"driver_opts: {options.get('type') or options.get('device') or 'o'}"]
+    if options.get("device", "tmpfs") not in ("tmpfs", "none"):
+        return ["driver_opts: device"]
+    if any("{{" in value for value in options.values()):
+        return ["driver_opts: a template"]
     wrong = _no_tmpfs(options.get("o", "").split(","))
     return [f"driver_opts: {wrong}"] if wrong else []
 
@@ -115,6 +131,8 @@ def _mounts(mounts: Iterable[Mount]) -> Iterable[str]:
     for mount in mounts:
         if mount.type not in MOUNTS:
             yield f"{mount.type} {mount.source}"
+        elif "{{" in _PLACEHOLDER.sub("", mount.source):
+            yield f"a template in {mount.source}"
         elif wrong := _no_tmpfs(mount.tmpfs_options):
             yield f"tmpfs: {wrong}"
         else:

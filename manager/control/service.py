@@ -17,7 +17,7 @@ from functools import partial
 from typing import TypeVar, cast
 
 from manager.control import desired, nodes, query, removal, stacks, verbs, volumes
-from manager.control.access import Access, access_of
+from manager.control.access import Access, access_of, stack_of
 from manager.control.desired import StillThere
 from manager.control.images import Images
 from manager.control.logs import stream_logs
@@ -87,6 +87,7 @@ from pyswarm.objects import (
     kind_of,
 )
 from pyswarm.rpc import Peer
+from pyswarm.specs import ServiceSpec
 
 log = logging.getLogger(__name__)
 
@@ -243,10 +244,23 @@ class Control:
         spec = request.spec
         if spec.service is not None:
             validate.service(spec.service)  # before anybody is asked for its image
-            pinned, _ = await self._images.pinned([spec.service], request.resolve_image)
+            pinned, _ = await self._pinned(peer, [spec.service], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         id = _id_for(request.idempotency_key)
         return box(await self._when_free(self._as(peer, lambda tx: self._create(tx, spec, id, peer))))
+
+    async def _pinned(
+        self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
+    ) -> tuple[list[ServiceSpec], list[str]]:
+        """See `Images.pinned`. It asks with the logins of the services of these names: so not at all where one is
+        somebody else's, and the request is going to be refused."""
+
+        def theirs(view: View) -> bool:
+            found = filter(None, (view.service_named(spec.name) for spec in specs))
+            return all(self._access(view, peer).may("operator", stack_of(each)) for each in found)
+
+        allowed = peer.role != "user" or await self._controller.read(theirs)
+        return await self._images.pinned(specs, resolve if allowed else "never", keep=keep)
 
     async def _when_free(self, mutation: Callable[[Transaction], T]) -> T:
         """Submit it; while a name that it wants belongs to what is being removed, wait for that: people remove a
@@ -282,14 +296,15 @@ class Control:
     async def update(self, request: UpdateRequest, peer: Peer) -> ObjectBox:
         spec = request.spec
         if spec.service is not None and not request.rollback:
-            pinned, _ = await self._images.pinned([spec.service], request.resolve_image)
+            pinned, _ = await self._pinned(peer, [spec.service], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
         return box(await self._controller.submit(self._as(peer, lambda tx: self._update(tx, request, peer))))
 
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
-        seen = self._access(tx.view, peer).sees
-        obj = query.find(tx.view, query.kind_named(request.kind), request.id, seen)
+        access = self._access(tx.view, peer)
+        obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
+        access.judge_owner(obj)  # before anything is compared with what it holds
         if request.version and request.version != obj.meta.version:
             raise Conflict(f"{request.kind} {query.display_name(obj)} was changed meanwhile: read it again")
         spec = request.spec
@@ -339,7 +354,7 @@ class Control:
         return Empty()
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
-        services, warnings = await self._images.pinned(request.services, request.resolve_image, keep=True)
+        services, warnings = await self._pinned(peer, request.services, request.resolve_image, keep=True)
         request = replace(request, services=tuple(services))
         deploy = self._as(peer, lambda tx: self._deploy(tx, request, peer))
         response = await self._when_free(partial(_tried, deploy) if request.dry_run else deploy)
@@ -348,7 +363,7 @@ class Control:
         )
 
     def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
-        self._access(tx.view, peer).judge_stack(request)
+        self._access(tx.view, peer).judge_stack(tx.view, request)
         return self._builder.deploy(tx, request)
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:

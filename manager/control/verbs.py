@@ -48,8 +48,10 @@ def _inside(access: Access, view: View, arguments: Arguments) -> bool:
 
 
 def _top(access: Access, view: View, arguments: Arguments) -> bool:
-    """Its processes, for who sees the task; with words for ps(1), which shows their environment too, as above."""
-    return (_inside if arguments.get("args") else _task("viewer"))(access, view, arguments)
+    """Its processes, for who sees the task. With free words the node's ps(1) could be made to show others' as its."""
+    return arguments.get("args", "") in ("", "-ef", "aux", "-aux", "auxww", "waux") and _task("viewer")(
+        access, view, arguments
+    )
 
 
 def may_enter(access: Access, task: Task) -> bool:

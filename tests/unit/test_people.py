@@ -256,6 +256,10 @@ POWER = {
         )
     },
     "tmpfs": {"mounts": (Mount(type="tmpfs", target="/x", tmpfs_options=("bind",)),)},
+    "options": {
+        "mounts": (Mount(target="/x", volume_driver=Driver(options={"type": "tmpfs", "o": 'size={{"1m"}}'})),)
+    },
+    "name": {"mounts": (Mount(source='shop_{{"x"}}', target="/x"),)},
     "privileged": {"privileged": True},
     "cap_add": {"cap_add": ("sys_admin",)},
     "all": {"cap_add": ("ALL",)},
@@ -278,7 +282,7 @@ async def test_power_over_a_node_is_for_administrators(name):
         assert (await c.create(boss, service=service(**POWER[name]))).spec.name == "shop_web"
 
 
-@pytest.mark.parametrize("port", [22, 2377, 8443, 7777])
+@pytest.mark.parametrize("port", [22, 2377, 4789, 8443, 7777])
 async def test_an_operator_does_not_take_the_ports_of_the_nodes(port):
     manager = replace(node("m1"), manager_status=ManagerStatus(addr="192.0.2.1:7777"))
     async with cluster(manager) as c:
