@@ -631,6 +631,12 @@ class _Converter:
                 self._project.position("networks", key, "driver"),
             )
             driver = "overlay"
+        if network.ipam.driver not in ("", "default"):
+            self._report.warn(
+                "has no effect: the managers give out the addresses",
+                f"{child_path('networks', key)}.ipam.driver",
+                self._project.position("networks", key, "ipam", "driver"),
+            )
         return NetworkSpec(
             name=self._scoped(key, network.name),
             labels={**network.labels, **self._labels},

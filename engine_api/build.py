@@ -43,6 +43,8 @@ async def build(call: Call) -> web.StreamResponse:
         raise Invalid(
             "BuildKit builds by /grpc, not here: update docker's buildx plugin, or set DOCKER_BUILDKIT=0"
         )
+    if call.flag("squash"):
+        raise Invalid("squash is not supported: use a stage of its own, and COPY")
     asked = await _with_cache(call, arguments(call))
     data = body(call) if asked.context == "-" else None
 

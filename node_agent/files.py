@@ -7,7 +7,7 @@ import json
 import re
 import socket
 import sys
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -62,9 +62,9 @@ class Files:
                     connection.close()
                     await _ended(process)
 
-    async def write_from(self, name: str, asked: Target, path: str, *, keep: bool) -> None:
+    async def write_from(self, name: str, asked: Target, path: str, *, how: Sequence[str]) -> None:
         """`write` what the program itself reads from a socket."""
-        words = ("write", path, *(["keep"] if keep else []))
+        words = ("write", path, *how)
         async with self._reach.files(asked) as place:
             with self._connected(name) as connection:
                 async with _running(_seen(place), *words, input=connection) as process:
@@ -84,9 +84,11 @@ class Files:
             raise Invalid(f"the socket {name!r} for files cannot be reached: {error}") from None
         return connection
 
-    async def write(self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, keep: bool) -> None:
-        """Unpack a tar archive in a directory; `keep` the owners of its files. Raises NotFound, Invalid."""
-        words = ("write", path, *(["keep"] if keep else []))
+    async def write(
+        self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str]
+    ) -> None:
+        """Unpack a tar archive in a directory; `how`: see `inside`. Raises NotFound, Invalid."""
+        words = ("write", path, *how)
         async with self._reach.files(asked) as place, _running(_seen(place), *words) as process:
             assert process.stdin is not None, "it has a pipe"
             try:

@@ -1,6 +1,6 @@
 """Files and processes of a container, from outside: a program of its own, whose root directory is the container's.
 
-    python -I -S inside.py PLACE stat PATH | read PATH | write PATH [keep] | ps
+    python -I -S inside.py PLACE stat PATH | read PATH | write PATH [keep] [any-kind] | ps
 
 PLACE is JSON: the container's `root`, and `mounts` (source, target, whether it is read-only) that it is to have there.
 
@@ -19,6 +19,7 @@ import json
 import lzma
 import os
 import posixpath
+import shutil
 import stat
 import sys
 import tarfile
@@ -146,7 +147,7 @@ _KERNELS = ("dev", "proc", "sys")
 """What is in these directories is no file of the container."""
 
 
-def write(path: str, source: BinaryIO, *, keep: bool) -> None:
+def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
     """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
     if not Path(path).is_dir():
         raise Refused(
@@ -156,20 +157,32 @@ def write(path: str, source: BinaryIO, *, keep: bool) -> None:
         for member in tar:
             if not keep:
                 member.uid = member.gid = 0
-            _make_way(member, path)
+            _make_way(member, path, any_kind)
             _unpack(tar, member, path)
 
 
-def _make_way(member: tarfile.TarInfo, path: str) -> None:
+def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
     """Remove the file that the member replaces. tarfile would write into it: through a link into another file, and in
     vain into a program that runs. A file that is mounted there stays, and is written into."""
     old = Path(path, member.name.lstrip("/"))
     linked = Path(path, member.linkname.lstrip("/"))
-    if member.isdir() or (member.islnk() and (old == linked or not linked.exists())):
+    if member.islnk() and (old == linked or not linked.exists()):
         return
-    if os.path.lexists(old) and old.parent.resolve().is_relative_to(Path(path).resolve()):
-        with suppress(OSError):
-            old.unlink()
+    below = (
+        old != Path(path) and old.name != ".." and old.parent.resolve().is_relative_to(Path(path).resolve())
+    )
+    if (
+        not below or not os.path.lexists(old) or (member.isdir() and old.is_dir())
+    ):  # or a link to one, like /bin
+        return
+    directory = old.is_dir() and not old.is_symlink()
+    if directory != member.isdir() and not any_kind:
+        was, comes = ("directory", "non-directory") if directory else ("non-directory", "directory")
+        raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {comes}')
+    if directory:
+        shutil.rmtree(old)
+    with suppress(OSError):
+        old.unlink()
 
 
 def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
@@ -230,7 +243,7 @@ def main(arguments: Sequence[str]) -> int:
         elif verb == "read":
             read(path, sys.stdout.buffer)
         elif verb == "write":
-            write(path, sys.stdin.buffer, keep="keep" in arguments[3:])
+            write(path, sys.stdin.buffer, keep="keep" in arguments[3:], any_kind="any-kind" in arguments[3:])
         else:
             sys.stdout.write(json.dumps(processes()))
         return 0

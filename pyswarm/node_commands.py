@@ -749,6 +749,8 @@ class WriteFiles(FilesRequest[Nothing]):
     path: str
     keep: bool = False
     """With the owners that it names."""
+    any_kind: bool = False
+    """A directory may take a file's place, and the other way round."""
     socket: str = ""
     """As for `ReadFiles`: the archive is read there, and does not follow."""
 

@@ -90,7 +90,12 @@ def _is_here(call: Call, container: Container) -> bool:
 
 async def put(call: Call) -> web.Response:
     container = reached(await find(call.client, call.part("id")))
-    asked = WriteFiles(**container.reference(), path=_path(call), keep=call.flag("copyUIDGID"))
+    any_kind = _is_here(call, container) and not call.flag(
+        "noOverwriteDirNonDir"
+    )  # other agents may be older
+    asked = WriteFiles(
+        **container.reference(), path=_path(call), keep=call.flag("copyUIDGID"), any_kind=any_kind
+    )
     with _named(call):
         if not _is_here(call, container) or not await handover.write(call, asked):
             await nodes.ask(call.client, asked, node=container.node, data=body(call))

@@ -105,10 +105,11 @@ class ContainerCommands:
         return {}
 
     async def _write(self, asked: ask.WriteFiles, exchange: Exchange) -> ask.Nothing:
+        how = [word for word, said in (("keep", asked.keep), ("any-kind", asked.any_kind)) if said]
         if asked.socket:
-            await self._files.write_from(asked.socket, target(asked), asked.path, keep=asked.keep)
+            await self._files.write_from(asked.socket, target(asked), asked.path, how=how)
         else:
-            await self._files.write(target(asked), asked.path, exchange.received(), keep=asked.keep)
+            await self._files.write(target(asked), asked.path, exchange.received(), how=how)
         return {}
 
     async def _changes(self, asked: ask.Changes, exchange: Exchange) -> list[ask.Struct]:

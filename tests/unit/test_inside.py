@@ -103,3 +103,22 @@ def test_nothing_outside_of_the_directory_makes_way(tmp_path: Path, name: str) -
     with pytest.raises(tarfile.TarError):
         inside.write(str(tmp_path / "in"), _empty_file(name), keep=True)
     assert (tmp_path / "out").read_text() == "stays"
+
+
+@pytest.mark.parametrize("kind", [tarfile.REGTYPE, tarfile.DIRTYPE])
+def test_a_file_and_a_directory_change_places_only_when_that_is_allowed(tmp_path: Path, kind: bytes) -> None:
+    old, member = tmp_path / "a", tarfile.TarInfo("a")
+    member.type = kind
+    (old.touch if member.isdir() else old.mkdir)()
+    with pytest.raises(inside.Refused, match="cannot overwrite"):
+        inside.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True)
+    inside.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True, any_kind=True)
+    assert old.is_dir() == member.isdir()
+
+
+@pytest.mark.parametrize("name", [".", "..", "sub/.."])
+def test_no_file_takes_the_place_of_the_directory_that_it_goes_to(tmp_path: Path, name: str) -> None:
+    (tmp_path / "in" / "sub").mkdir(parents=True)
+    with pytest.raises((OSError, tarfile.TarError)):
+        inside.write(str(tmp_path / "in"), _empty_file(name), keep=True, any_kind=True)
+    assert (tmp_path / "in" / "sub").is_dir()
