@@ -11,13 +11,12 @@ from typing import Generic, TypeVarTuple
 from aiohttp import web
 
 from engine_api.call import Call, begun
+from pyswarm.container_filters import Place
 
 IN_MEMORY = 1_000
 """Entries of a list that are kept, sorted and sent at a time."""
 
 Sources = TypeVarTuple("Sources")
-Place = tuple[float, str]
-"""What entries are sorted by."""
 
 
 def encoded(entry: object) -> bytes:

@@ -130,6 +130,8 @@ class GetRequest(Message):
     ref: str
     """Id, name, or a unique beginning of an id, tried in that order as docker does; `self` for the node
     that the manager runs on. NotFound and Conflict (several match) say so."""
+    last_run: bool = False
+    """A container made by hand: with the task that was made last, if it has any. Older managers leave that out."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -250,6 +250,11 @@ class Client:
         answer = await self._stub.unary("Control.Get", GetRequest(kind=_KIND[cls], ref=ref))
         return cast("ObjectT", unbox(answer))
 
+    async def with_last_run(self, ref: str) -> tuple[Service, Task | None]:
+        """A service, and see `GetRequest.last_run`."""
+        answer = await self._stub.unary("Control.Get", GetRequest(kind="service", ref=ref, last_run=True))
+        return answer.service, answer.task
+
     async def create(self, spec: Spec, *, resolve_image: str = "always") -> Object:
         """The new object. Conflict when the name is taken."""
         request = CreateRequest(spec=box(spec), resolve_image=resolve_image)

@@ -5,6 +5,7 @@ Of several values of a key one has to match, of labels all.
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -20,6 +21,8 @@ from pyswarm.specs import PortConfig
 
 Ports = Sequence[tuple[int, str]]
 """Number and protocol of each."""
+Place = tuple[float, str]
+"""What a list is sorted by."""
 T = TypeVar("T")
 
 
@@ -152,12 +155,11 @@ def any_state(pairs: Sequence[tuple[str, str]]) -> bool:
 def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tuple[str, str]]) -> list[T]:
     """Those that pass all filters, of containers of which the newest comes first. Raises NotFound for one that `before`
     or `since` names."""
-    every = [(each, traits(each)) for each in found]
-    for key, value in pairs:
-        if key in PLACES:
-            at = _position([of for _, of in every], value)
-            every = every[:at] if key == "since" else every[at + 1 :]
-    return [each for each, of in every if passes(of, pairs)]
+    every, between = [traits(each) for each in found], Between(pairs)
+    for index, each in enumerate(every):
+        between.see(each, (index, ""))
+    first, last = between.bounds()
+    return [found[i] for i, each in enumerate(every) if first < (i, "") < last and passes(each, pairs)]
 
 
 def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
@@ -170,13 +172,23 @@ def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
     )
 
 
-def means(ref: str, found: Traits) -> bool:
-    """Whether `before` or `since` names this container."""
-    return found.id.startswith(ref) or ref.removeprefix("/") == found.name
+class Between:
+    """What `before` and `since` leave of a list that has the newest first. It is shown all containers, in any order."""
 
+    def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
+        self.named = [pair for pair in pairs if pair[0] in PLACES]
+        self._places: dict[str, Place] = {}
 
-def _position(found: Sequence[Traits], ref: str) -> int:
-    for index, each in enumerate(found):
-        if means(ref, each):
-            return index
-    raise NotFound(f"No such container: {ref}")
+    def see(self, found: Traits, place: Place) -> None:
+        for _, ref in self.named:
+            if found.id.startswith(ref) or ref.removeprefix("/") == found.name:
+                self._places[ref] = min(place, self._places.get(ref, place))
+
+    def bounds(self) -> tuple[Place, Place]:
+        """Neither belongs to it. Raises NotFound for a container that is named, and was not seen."""
+        first, last = (-math.inf, ""), (math.inf, "")
+        for key, ref in self.named:
+            if (place := self._places.get(ref)) is None:
+                raise NotFound(f"No such container: {ref}")
+            first, last = (max(first, place), last) if key == "before" else (first, min(last, place))
+        return first, last

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
 
 JOB_KINDS = ("replicated-job", "global-job")
@@ -70,6 +72,11 @@ def lost(node: Node | None) -> bool:
 def age_order(task: Task) -> tuple[float, bool, str]:
     """Sorts the tasks of a slot from the oldest to the newest; of those made at one moment the wanted last."""
     return task.meta.created_at, wanted(task), task.id
+
+
+def last_made(tasks: Iterable[Task]) -> Task | None:
+    """Of the runs of a container made by hand: the one that docker's clients are shown."""
+    return max(tasks, key=lambda task: (task.meta.created_at, task.id), default=None)
 
 
 def _by_our_clock(task: Task, reported: float) -> float:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from itertools import islice
@@ -14,14 +13,15 @@ from engine_api.call import Call, Route
 from engine_api.containers import view
 from engine_api.containers.look import images_of
 from engine_api.containers.view import Container, containers
-from engine_api.lists import Entries, Place, Sorted, sent_in_parts
+from engine_api.lists import Entries, Sorted, sent_in_parts
 from engine_api.structs.fields import Json
 from pyswarm import container_filters, nodes
 from pyswarm.api import ListResponse
 from pyswarm.client import Client
 from pyswarm.concurrency import both
+from pyswarm.container_filters import Between, Place
 from pyswarm.container_state import LIVE
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import PyswarmError
 from pyswarm.node_commands import Sizes
 from pyswarm.objects import Network, Service, Task
 
@@ -71,9 +71,8 @@ class _Choice:
         container_filters.check(self._pairs)
         self._limit = max(call.number("limit"), 0) or None
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
-        self._named = [pair for pair in self._pairs if pair[0] in container_filters.PLACES]
-        self._places: dict[str, Place] = {}
-        self.most = None if self._named else self._limit
+        self._between = Between(self._pairs)
+        self.most = None if self._between.named else self._limit
         """How many of a part, the newest first, can be among those that are asked for."""
         self.by_image = any(key in OF_IMAGE for key, _ in self._pairs)
 
@@ -84,23 +83,15 @@ class _Choice:
         if container.auto_remove and state == "exited":
             return False
         if self._pairs:
-            traits, place = view.traits(container, networks, images), _place(container)
-            for _, ref in self._named:
-                if container_filters.means(ref, traits):
-                    self._places[ref] = min(place, self._places.get(ref, place))
+            traits = view.traits(container, networks, images)
+            self._between.see(traits, _place(container))
             if not container_filters.passes(traits, self._pairs):
                 return False
         return self._all or state in LIVE
 
     def among(self, taken: Sorted) -> Iterator[bytes]:
         """What `before`, `since` and the limit leave. Raises NotFound for a container that they name."""
-        for _, ref in self._named:
-            if ref not in self._places:
-                raise NotFound(f"No such container: {ref}")
-        first = max(
-            (self._places[ref] for key, ref in self._named if key == "before"), default=(-math.inf, "")
-        )
-        last = min((self._places[ref] for key, ref in self._named if key == "since"), default=(math.inf, ""))
+        first, last = self._between.bounds()
         return islice((entry for place, entry in taken if first < place < last), self._limit)
 
 

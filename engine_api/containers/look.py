@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from weakref import WeakKeyDictionary
@@ -27,6 +27,7 @@ from pyswarm.container_state import LIVE
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.node_commands import Changes, Health, InspectImage, Stats, Top
 from pyswarm.objects import ContainerStats, Node, Service, Task, TaskStatus
+from pyswarm.tasks import last_made
 
 PAUSE = 1.0
 """Seconds between two looks at a container's figures."""
@@ -39,9 +40,11 @@ async def find(client: Client, ref: str) -> Container:
     """A container by id, name or the beginning of an id. Raises NotFound, Conflict when several match."""
     name = ref.removeprefix("/")
     with suppress(NotFound):
-        service, tasks = await both(client.get(Service, name), client.tasks([("service", name)]))
+        service, run = await client.with_last_run(name)
         if service.spec.standalone:
-            return _newest(service, tasks)
+            return (
+                Container(task=run, service=service) if run is not None else await refreshed(client, service)
+            )
     try:
         return Container(task=await client.get(Task, name))
     except NotFound:
@@ -50,16 +53,7 @@ async def find(client: Client, ref: str) -> Container:
 
 async def refreshed(client: Client, service: Service) -> Container:
     """A container made by hand as it is now."""
-    return _newest(service, await client.tasks([("service", service.id)]))
-
-
-def _newest(service: Service, tasks: Iterable[Task]) -> Container:
-    """With its last run; the name that the tasks were found by may be the beginning of another service's id."""
-    newest: Task | None = None
-    for task in tasks:
-        if task.service_id == service.id:
-            newest = view.newer(newest, task)
-    return Container(task=newest, service=service)
+    return Container(task=last_made(await client.tasks([("service", service.id)])), service=service)
 
 
 def live(container: Container) -> Task:

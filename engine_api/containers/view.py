@@ -23,6 +23,7 @@ from pyswarm.node_commands import ContainerReference
 from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service, Task, TaskStatus, terminal
 from pyswarm.restarts import followed
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
+from pyswarm.tasks import last_made
 
 NO_TIME = "0001-01-01T00:00:00Z"
 """Go's zero time: what has not happened yet."""
@@ -136,9 +137,7 @@ def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Conta
 
 def newer(one: Task | None, other: Task) -> Task:
     """The one of the two that was made later."""
-    if one is None or (one.meta.created_at, one.id) < (other.meta.created_at, other.id):
-        return other
-    return one
+    return last_made((one or other, other)) or other
 
 
 def labels(container: Container) -> dict[str, str]:

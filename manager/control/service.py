@@ -88,6 +88,7 @@ from pyswarm.objects import (
 )
 from pyswarm.rpc import Peer
 from pyswarm.specs import ServiceSpec
+from pyswarm.tasks import last_made
 
 log = logging.getLogger(__name__)
 
@@ -236,7 +237,14 @@ class Control:
             return box(await self._find(kind, self._own.node_id, peer))
         if kind == "cluster" and not request.ref:
             return box(await self._controller.read_latest(_cluster))
-        return box(await self._find(kind, request.ref, peer))
+
+        def found(view: View) -> ObjectBox:
+            obj = query.find(view, kind, request.ref, self._access(view, peer).sees)
+            by_hand = request.last_run and isinstance(obj, Service) and obj.spec.standalone
+            run = last_made(view.tasks_of_service(obj.id)) if by_hand else None
+            return box(obj) if run is None else replace(box(obj), task=box(run).task)
+
+        return await self._controller.read_latest(found)
 
     # ------------------------------------------------------------------------------ writes
 
