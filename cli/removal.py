@@ -16,8 +16,6 @@ from pyswarm.tasks import lost
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-POLL = 0.1
-"""Seconds between looks."""
 GRACE_PERIOD = 10.0
 PATIENCE = 60.0
 """Seconds that a container may take beyond its grace period: by then its node has killed it, if it can."""
@@ -65,7 +63,7 @@ async def until_gone(
                 "The managers go on; look at the nodes of these tasks (`pyswarm stack ps`), or remove a node that does "
                 "not answer with `pyswarm node rm --force`"
             )
-        await asyncio.sleep(POLL)
+        await client.news(("label", f"{STACK_LABEL}={stack}"))
     for node in left.down:
         warn(f"{node} is down: what runs there of {stack} is stopped when it is back")
 

@@ -192,7 +192,7 @@ async def _follow(client: Client, *, quiet: bool) -> None:
     drawn = 0
     while last is None or not last.done:
         if last is not None:
-            await asyncio.sleep(LOOK)
+            await client.news(("type", "node"), ("type", "cluster"))
         try:
             now = progress(await _cluster(client), await client.nodes())
         except Unavailable:

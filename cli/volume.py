@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -58,10 +57,6 @@ LAYOUT = Layout(
 
 OF_COPIES = ("Node", "Size", "LastWriter")
 LAYOUT_OF_COPIES = replace(LAYOUT, columns=(*LAYOUT.columns, *OF_COPIES))
-
-
-LOOK = 0.3
-"""Seconds between two looks at how far a move is."""
 
 
 @click.group(cls=LazyGroup)
@@ -251,7 +246,7 @@ async def _arrival(client: Client, found: Volume, *, detach: bool) -> None:
         if found.move.phase != phase:
             phase = found.move.phase
             warn(f"{found.spec.name}: {phase}")
-        await asyncio.sleep(LOOK)
+        await client.news(("type", "volume"))
         found = await client.get(Volume, found.id)
     if found.trouble:
         raise Conflict(f"volume {found.spec.name} is where it was: {found.trouble}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from typing import TYPE_CHECKING
@@ -17,16 +16,13 @@ if TYPE_CHECKING:
     from manager.store.backup_images import Writer
     from pyswarm.client import Client
 
-LOOK = 0.3
-"""Seconds between two looks at how far a backup or its return is."""
-
 
 async def backed_up(client: Client, volume: Volume) -> Volume:
     """Have a volume backed up where its spec says, and wait for it. Raises Conflict with what is in the way."""
     found = await client.back_up(volume)
     asked = found.backups.asked
     while found.backups.tried < asked:
-        await asyncio.sleep(LOOK)
+        await client.news(("type", "volume"))
         found = await client.get(Volume, found.id)
     if found.backups.trouble:
         raise Conflict(f"volume {found.spec.name} was not backed up: {found.backups.trouble}")
@@ -80,7 +76,7 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
         try:
             found = await client.restore(volume, "latest", own.id)
             while found.move is not None:
-                await asyncio.sleep(LOOK)
+                await client.news(("type", "volume"))
                 found = await client.get(Volume, found.id)
             (lost if found.trouble else came).append(name)
         except PyswarmError:

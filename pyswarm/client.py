@@ -83,6 +83,7 @@ from pyswarm.specs import (
 
 if TYPE_CHECKING:
     from pyswarm.local_calls import LocalStub
+    from pyswarm.news import News
     from pyswarm.rpc import TLS, Peer, Stub
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -139,6 +140,7 @@ class Client:
         # `LocalStub` has single calls alone, and who brings one makes no others.
         self._stub = cast("Stub", stub) if stub is not None else _connected(target, tls, timeout)
         self.target = target
+        self._news: dict[tuple[tuple[str, str], ...], News] = {}
 
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
@@ -175,6 +177,8 @@ class Client:
         await self.close()
 
     async def close(self) -> None:
+        for news in self._news.values():
+            await news.close()
         await self._stub.close()
 
     def speaking_for(self, caller: Peer) -> Self:
@@ -391,6 +395,14 @@ class Client:
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
         request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief, marked=marked)
         return self._stub.stream("Control.Events", request)
+
+    async def news(self, *filters: tuple[str, str]) -> None:
+        """Return when it is worth another look at what passes these filters of events; see `pyswarm.news`."""
+        from pyswarm.news import News
+
+        if filters not in self._news:
+            self._news[filters] = News(lambda: self.events(filters, snapshot=True, brief=True))
+        await self._news[filters].wait()
 
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:
         """What tasks use, every few seconds: first with the last hour. See FiguresRequest."""

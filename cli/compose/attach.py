@@ -16,9 +16,9 @@ from cli.compose.logs import Following, Printer
 from cli.compose.services import halt
 from cli.compose.session import Scope, coloured
 from cli.compose.state import Container, containers, exit_code, short_name, slots, stage
-from cli.compose.wait import POLL, NotStarted, ill, obstacles, signal_tasks, standing
+from cli.compose.wait import NotStarted, ill, obstacles, signal_tasks, standing
 from pyswarm.api import LogsRequest
-from pyswarm.concurrency import beside, end, until_first
+from pyswarm.concurrency import beside, end, first_result, until_first
 from pyswarm.objects import alive
 
 INTERRUPTED = 130
@@ -116,11 +116,7 @@ class Foreground:
             await self._tick()
 
     async def _tick(self) -> None:
-        try:
-            async with asyncio.timeout(POLL):
-                await self._pressed.wait()
-        except TimeoutError:
-            pass
+        await first_result(self._pressed.wait(), self._scope.news())
         self._pressed.clear()
 
     def _look(self) -> bool:

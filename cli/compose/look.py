@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import shlex
 from collections.abc import Sequence
@@ -16,7 +15,6 @@ from cli.app import connected, format_option, no_trunc_option, quiet_option
 from cli.compose.local import FILES_LABEL, PROJECT_LABEL
 from cli.compose.session import ComposeCommand, Scope, in_project
 from cli.compose.state import Container, containers, exit_code, short_name
-from cli.compose.wait import POLL
 from cli.table import Layout, formatted, row
 from pyswarm import container_state, human
 from pyswarm.clock import rfc3339, rfc3339_nanos
@@ -343,7 +341,7 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
             break
         if all(each.task.id in told for each in mine):
             break
-        await asyncio.sleep(POLL)
+        await scope.news()
         await scope.refresh()
         services = _still(services, scope.services)
         if not services:

@@ -27,7 +27,7 @@ from cli.compose.provider import run as provide
 from cli.compose.services import bring, request
 from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
 from cli.compose.state import containers, exit_code, stage
-from cli.compose.wait import POLL, NotStarted, blocked
+from cli.compose.wait import NotStarted, blocked
 from pyswarm import nodes
 from pyswarm.api import ExecStart
 from pyswarm.concurrency import Background, beside, until_first
@@ -368,7 +368,7 @@ class _Foreground:
             task = await _task_of(self._scope, self._made)
             if task is not None and task.status.state >= TaskState.STARTING:
                 break
-            await asyncio.sleep(POLL)
+            await self._scope.news()
         if not alive(task.status.state):
             return exit_code(task)
         self._task = task
@@ -382,7 +382,7 @@ class _Foreground:
             task = await _task_of(self._scope, self._made)
             if task is not None and task.status.state >= TaskState.RUNNING:
                 await asyncio.Event().wait()
-            await asyncio.sleep(POLL)
+            await self._scope.news()
 
     async def _attached(self, task: Task) -> int:
         from cli.execute import attach
@@ -415,7 +415,7 @@ class _Foreground:
                 while (task := await _task_of(self._scope, self._made)) is not None:
                     if not alive(task.status.state):
                         return exit_code(task)
-                    await asyncio.sleep(POLL)
+                    await self._scope.news()
         raise error
 
 

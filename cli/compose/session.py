@@ -92,6 +92,10 @@ class Scope:
 
         return [("label", f"{STACK_LABEL}={self.name}")]
 
+    async def news(self) -> None:
+        """Return when something of the project may have changed."""
+        await self.client.news(*self.label)
+
     async def refresh(self) -> None:
         """Read what the cluster has of it."""
         import asyncio

@@ -20,9 +20,6 @@ from pyswarm.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.up_to_date import up_to_date
 from pyswarm.waiting import steady, waits_for
 
-POLL = 0.1
-"""Seconds between looks at a project."""
-
 PATIENCE = 5.0
 """Seconds after which people are told what is waited for."""
 
@@ -257,7 +254,7 @@ async def until_started(
                     for line in [each for each in found.waiting if steady(each) not in told]:
                         told.add(steady(line))
                         warn(f"waiting for {line}")
-                await asyncio.sleep(POLL)
+                await scope.news()
     except TimeoutError:
         left = "\n".join(f"  {line}" for line in found.waiting)  # pyright: ignore[reportPossiblyUnboundVariable]
         raise NotStarted(f"application not healthy after {timeout:g}s:\n{left}") from None
@@ -290,7 +287,7 @@ async def until_ended(
         if grace is not None and not killed and loop.time() - began >= grace:
             killed = True
             await signal_tasks(scope, [each.task for each in living], "SIGKILL")
-        await asyncio.sleep(POLL)
+        await scope.news()
         everyone = await heard_of(scope.client, await scope.client.tasks(scope.label))
     await scope.refresh()
 

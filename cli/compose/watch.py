@@ -30,7 +30,7 @@ from cli.compose.files import settings
 from cli.compose.services import bring, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
 from cli.compose.state import containers, short_name, stage, wants
-from cli.compose.wait import POLL, until_started
+from cli.compose.wait import until_started
 from cli.execute import output
 from pyswarm.errors import Invalid, PyswarmError
 
@@ -281,7 +281,7 @@ class Watcher:
         names = sorted({rule.service for rule in self._rules if rule.initial})
         await self._scope.refresh()
         while any(self._starting(name) for name in names):
-            await asyncio.sleep(POLL)
+            await self._scope.news()
             await self._scope.refresh()
         paths = [
             str(Path(place) / name)

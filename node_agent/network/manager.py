@@ -29,7 +29,7 @@ from node_agent.network.probe import Answers, Peer, probe
 from node_agent.network.relay import Relay
 from node_agent.ports import BindMount, Paths
 from pyswarm import labels
-from pyswarm.concurrency import end
+from pyswarm.concurrency import Background
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig
@@ -97,7 +97,7 @@ class NetworkManager:
         self._flushing: asyncio.Task[None] | None = None
         self._repairing: asyncio.Task[None] | None = None
         self._watching: asyncio.Task[None] | None = None
-        """Ours to end, all three: `stop` does."""
+        self._jobs = Background()
         self._broken = asyncio.Event()
         """Set when something is known to need repair."""
 
@@ -109,7 +109,7 @@ class NetworkManager:
         await asyncio.to_thread(self._open)
         self._plans[""] = overlay.local_plan(self._fabric.node)
         if self._repair_interval and self._repairing is None:
-            self._repairing = asyncio.create_task(self._repair_regularly(), name="repair the network")
+            self._repairing = self._jobs.start(self._repair_regularly(), name="repair the network")
 
     def _open(self) -> None:
         for directory in (self._paths.run / "netns", self._directory):
@@ -134,9 +134,8 @@ class NetworkManager:
         """Stop serving names; with `remove`, also drop every namespace, link and rule of ours."""
         await self._dns.close()
         await self._relay.close()
-        jobs = self._flushing, self._repairing, self._watching
         self._flushing = self._repairing = self._watching = None
-        await end(*jobs)
+        await self._jobs.end()
         async with self._changing:
             self._claims.release()
             if remove:
@@ -271,14 +270,14 @@ class NetworkManager:
         self._ready = frozenset(plans) - frozenset(failed)
         await self._relay.serve(published_ports.relayed(self._ports))
         if self._fabric.has_stale and (self._flushing is None or self._flushing.done()):
-            self._flushing = asyncio.create_task(self._flush(), name="forget stale connections")
+            self._flushing = self._jobs.start(self._flush(), name="forget stale connections")
         self._watch_tunnel()
 
     def _watch_tunnel(self) -> None:
         """Where a program keeps up the tunnel of the encrypted networks: have it made anew as soon as that ends."""
         control = self._fabric.tunnel.control
         if control is not None and (self._watching is None or self._watching.done()):
-            self._watching = asyncio.create_task(self._outlive(control), name="watch wireguard-go")
+            self._watching = self._jobs.start(self._outlive(control), name="watch wireguard-go")
 
     async def _outlive(self, control: Path) -> None:
         with contextlib.suppress(OSError):
