@@ -36,10 +36,7 @@ _PLACES: Sequence[tuple[str, tuple[str, ...]]] = (
     ("schedule", ("x-pyswarm", "schedule")),
     ("volumes", ("x-pyswarm",)),
     ("depends_on", ("depends_on",)),
-    *(
-        (name, (name,))
-        for name in ("hostname", "pid", "ipc", "uts", "userns_mode", "ulimits", "mac_address", "networks")
-    ),
+    *((name, (name,)) for name in ("hostname", "pid", "ipc", "uts", "userns_mode", "ulimits", "networks")),
 )
 """Beginnings of fields in specs, and where a service says them. The first that fits counts."""
 _MOUNT = re.compile(r"mounts\[(\d+)\]")

@@ -180,6 +180,8 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
         was, comes = ("directory", "non-directory") if directory else ("non-directory", "directory")
         raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {comes}')
     if directory:
+        if any(os.path.ismount(place) for place, _, _ in os.walk(old)):
+            raise Refused("Invalid", f'cannot overwrite directory "{old}": something is mounted there')
         shutil.rmtree(old)
     with suppress(OSError):
         old.unlink()

@@ -94,9 +94,16 @@ def service_problems(spec: ServiceSpec) -> Sequence[str]:
     return problems
 
 
-def service(spec: ServiceSpec) -> None:
-    """Raise Invalid unless the service could be created as it stands."""
-    check(spec, _service, f"service {spec.name!r}" if spec.name else "service")
+def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
+    """Raise Invalid unless the service could be created as it stands. What an earlier release accepted of the `stored`
+    one may stay: it can still be scaled, stopped and mended."""
+
+    def new(spec: ServiceSpec, problems: Problems) -> None:
+        found = service_problems(spec)
+        known = service_problems(stored) if found and stored is not None else ()
+        problems.extend(each for each in found if each not in known)
+
+    check(spec, new, f"service {spec.name!r}" if spec.name else "service")
 
 
 def network(spec: NetworkSpec) -> None:
@@ -530,13 +537,12 @@ def _port(where: str, port: PortConfig, problems: Problems) -> None:
 
 def _attachments(task: TaskSpec, problems: Problems) -> None:
     """Every node of a network is told of its members' addresses: one that cannot be read would hold them all up."""
-    macs = {f"networks[{index}].mac_address": each.mac_address for index, each in enumerate(task.networks)}
-    for where, mac in {"mac_address": task.container.mac_address, **macs}.items():
-        if mac and not _MAC.fullmatch(mac):
-            problems.append(
-                f"{where}: {mac!r} is not the address of one interface, such as 02:42:ac:11:00:02"
-            )
     for index, each in enumerate(task.networks):
+        if each.mac_address and not _MAC.fullmatch(each.mac_address.replace("-", ":")):
+            problems.append(
+                f"networks[{index}].mac_address: {each.mac_address!r} is not the address of one interface, such as "
+                "02:42:ac:11:00:02"
+            )
         for ip in each.link_local:
             if not is_ip(ip):
                 problems.append(f"networks[{index}].link_local_ips: {ip!r} is not an IP address")

@@ -441,11 +441,14 @@ class Allocator:
             if not has_addresses(network.spec) or network.id in attachments:
                 continue
             addresses, first = self._take(work, network, wish.addresses, ("task", task.id))
+            wished = (
+                wish.mac_address.replace("-", ":").lower() if task.slot <= 1 else ""
+            )  # one replica has it
             attachments[network.id] = NetworkAttachment(
                 network_id=network.id,
                 addresses=tuple(addresses),
                 aliases=wish.aliases,
-                mac_address=wish.mac_address or mac_of(first),
+                mac_address=wished or mac_of(first),
             )
         return tuple(attachments.values())
 

@@ -157,19 +157,11 @@ class Access:
             if isinstance(changed.after, Service):
                 self._judge_service(view, changed.before, changed.after)
             if isinstance(changed.after, Volume):
-                self._judge_volume(view, changed.before, changed.after.spec)
+                former = changed.before.spec if isinstance(changed.before, Volume) else VolumeSpec()
+                self._refuse(f"volume {_name(changed.after)}", powers.of_volume(changed.after.spec, former))
             if isinstance(changed.after, Secret):
                 backed = [v.spec.name for v in view.volumes() if meant_for_backups(changed.after, v)]
                 self._refuse(f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backed])
-
-    def _judge_volume(self, view: View, before: Object | None, spec: VolumeSpec) -> None:
-        """What an administrator gave it may stay. Its commands run in the containers of whoever has it."""
-        former = before.spec if isinstance(before, Volume) else VolumeSpec()
-        self._refuse(f"volume {spec.name}", powers.of_volume(spec, former))
-        if (spec.before, spec.after) != (former.before, former.after):
-            for service in view.services_with_volume(spec.name):
-                self.judge_owner(service)
-                self._refuse(f"a command of volume {spec.name}", powers.of_task(service.spec.task))
 
     def judge_owner(self, obj: Object) -> None:
         """Raises PermissionDenied unless it is theirs to change."""
@@ -328,7 +320,7 @@ def _run(spec: ServiceSpec) -> object:
     """What decides about the power of a service's containers; of those that have any, also where they run, who reaches
     them, and the labels that their templates read."""
     task = spec.task
-    more = (task.placement, spec.endpoint, spec.labels) if powers.of_task(task) else ()
+    more = (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot) if powers.of_task(task) else ()
     return task.container, task.networks, task.runtime, task.log_driver, spec.standalone, more
 
 

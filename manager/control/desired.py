@@ -129,7 +129,7 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
 
 
 def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
-    validate.service(spec)
+    validate.service(spec, service.spec)
     if service.pending_delete:
         raise StillThere(f"service {service.spec.name} is being removed")
     if spec.name != service.spec.name:

@@ -29,7 +29,7 @@ HARMLESS = frozenset(
             "cap_drop",
         ),
         *("stop_signal", "stop_grace_period", "healthcheck", "ulimits", "sysctls", "shm_size", "storage_opt"),
-        *("secrets", "configs", "device_requests"),
+        *("secrets", "configs", "device_requests", "mac_address"),
     )
 )
 """Fields of ContainerSpec that reach nothing outside of the container. Secrets and configs are judged by whose they are
@@ -93,13 +93,16 @@ def _made(field: dataclasses.Field[Any]) -> Any:
 
 
 def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
-    """What a volume would have that it had not. restic runs as root: its place and its variables name files of the
-    node, and programs."""
+    """What of a change of a volume is an administrator's. restic runs as root, on files of the node; the commands run
+    in whichever container has the volume."""
     found = of_driver(spec.driver) if spec.driver != former.driver else []
-    new, old = spec.backup, former.backup
-    if new is not None and (old is None or (new.to, new.secret) != (old.to, old.secret)):
-        found.append("backup")
-    return found
+    new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, former))
+    changed = {
+        "backup": new != old,
+        "before": spec.before != former.before,
+        "after": spec.after != former.after,
+    }
+    return [*found, *(name for name, differs in changed.items() if differs)]
 
 
 def of_driver(driver: Driver | None) -> list[str]:

@@ -47,6 +47,8 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     if volume.node_id == to.id:
         return volume
     group = together(tx.view, volume)
+    if restored := [each.spec.name for each in group if each.move is not None and each.move.snapshot]:
+        raise Conflict(f"volume {restored[0]} is being restored: move it when that is done")
     if reason := left_behind(tx.view, group, to):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: {reason}")
     for each in group:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager
@@ -35,12 +36,15 @@ from pyswarm.node_commands import (
     Still,
 )
 from pyswarm.objects import Task, Volume
-from pyswarm.specs import VolumeSpec
+from pyswarm.specs import STACK_LABEL, VolumeSpec
 
 REASON = 2.0
 """Seconds that the source of a broken pass has to say what was wrong."""
 DEPTH = 16
 """Pieces (of 256 KiB) that are held."""
+_LOGIN = re.compile(
+    r"GO(GC|MEMLIMIT|MAXPROCS)|(?!RCLONE)\w+(PASSWORD|NAME|USER|_KEY|_ID|TOKEN|SECRET|REGION|_SAS)"
+)
 
 
 Locks = defaultdict[str, asyncio.Lock]
@@ -63,13 +67,24 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
     if backup is None or secret is None:
         named = f": there is no secret {backup.secret}" if backup is not None else ""
         raise Invalid(f"volume {volume.spec.name} has no backups{named}")
+    text = unseal(secret.spec.data).decode(errors="replace")
+    if STACK_LABEL in secret.spec.labels and (name := beyond_logins(text)):
+        raise Invalid(
+            f"{name} belongs in a secret of no stack: the stack's operators may have written this one"
+        )
     return BackUpVolume(
         name=volume.spec.name,
         to=backup.to,
-        secret=unseal(secret.spec.data).decode(errors="replace"),
+        secret=text,
         keep=dict(backup.keep),
         still=still_of(volume.spec),
     )
+
+
+def beyond_logins(secret: str) -> str:
+    """The first variable of a backup's secret that may name a program or a file of the node; "" for none."""
+    names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
+    return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
 
 def data_path_of(view: View, node_id: str) -> str:

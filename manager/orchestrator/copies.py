@@ -212,11 +212,10 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
     own = [each for each in view.secrets() if stack and each.spec.labels.get(STACK_LABEL) == stack]
     own.sort(key=lambda each: each.meta.created_at)
     newest = {each.spec.labels.get(VERSION_OF_LABEL, each.spec.name): each for each in own}
-    return (
-        newest.get(backup.secret)
-        or view.by_name(Secret, backup.secret)
-        or newest.get(f"{stack}_{backup.secret}")
-    )
+    named = view.by_name(Secret, backup.secret)
+    if named is not None and STACK_LABEL not in named.spec.labels:
+        return named
+    return newest.get(backup.secret) or newest.get(f"{stack}_{backup.secret}") or named
 
 
 def meant_for_backups(secret: Secret, volume: Volume) -> bool:

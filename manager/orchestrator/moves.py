@@ -282,7 +282,9 @@ def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str:
         usage.replace(other.id, other)
     for number, task in enumerate(tasks):
         like = replace(task, node_id="")
-        request = replace(request_of(like, view), volumes=(), stopping=frozenset())
+        request = request_of(like, view)
+        staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
+        request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
         if reason := reason_against(
             request, node, usage.load(node.id), usage.service_counts(task.service_id).get(node.id, 0)
         ):

@@ -649,3 +649,13 @@ def test_a_container_made_by_hand_follows_its_networks_while_it_runs() -> None:
     assert addresses(rounds, owner, "two")
     rounds.put(replace(owner, spec=replace(owner.spec, task=replace(owner.spec.task, networks=both[:1]))))
     assert [each.network_id for each in rounds.tasks(owner)[0].networks] == ["two"]
+
+
+def test_a_hardware_address_is_the_first_replicas_alone() -> None:
+    rounds = start(network("net"))
+    web = service("web", networks=[NetworkAttachmentSpec(target="net", mac_address="02-00-00-00-00-0A")])
+    rounds.put(web, *new(web, 2))
+    assert [t.networks[0].mac_address for t in rounds.tasks(web)] == [
+        "02:00:00:00:00:0a",
+        "02:42:0a:00:00:04",
+    ]

@@ -342,6 +342,8 @@ async def test_a_backups_place_and_secret_are_an_administrators_to_give():
             await deploy(ann)
         await deploy(ROOT)
         await deploy(ann, every=3600.0)
+        with pytest.raises(PermissionDenied, match="backup"):
+            await c.deploy(ann, "shop", service(), volumes=(of("shop", "data", VolumeSpec),))
         for change in ({"to": "/etc"}, {"data": b"RESTIC_PASSWORD_COMMAND=true"}):
             with pytest.raises(PermissionDenied, match="backup"):
                 await deploy(ann, **change)
@@ -353,7 +355,7 @@ async def test_a_volumes_command_is_no_way_into_a_privileged_container():
         mighty = service(privileged=True, mounts=(Mount(source="shop_data", target="/data"),))
         await c.deploy(ROOT, "shop", mighty, volumes=(of("shop", "data", VolumeSpec),))
         hooked = of("shop", "data", VolumeSpec, copies=2, before=("sync",))
-        with pytest.raises(PermissionDenied, match=r"a command of volume shop_data .*privileged"):
+        with pytest.raises(PermissionDenied, match=r"volume shop_data .*before"):
             await c.deploy(ann, "shop", mighty, volumes=(hooked,))
 
 

@@ -246,10 +246,17 @@ def test_other_specs_that_are_refused(check: Any, spec: Any, words: str) -> None
 
 def test_what_nodes_hand_to_the_kernel_is_what_it_claims_to_be() -> None:
     place = NetworkAttachmentSpec(target="n", mac_address="02:42", link_local=("near",), interface_name="a b")
-    task = replace(container(mac_address="01:00:5e:00:00:01").task, networks=(place,))
+    task = replace(GOOD.task, networks=(place,))
     ports = (PortConfig(target_port=80, host_ip="10.0.0.1 }\n"), PortConfig(target_port=81, host_ip="::1"))
     found = validate.service_problems(replace(GOOD, task=task, endpoint=EndpointSpec(ports=ports)))
     assert [each.partition(":")[0] for each in found] == [
-        *("ports[0].host_ip", "mac_address"),
+        "ports[0].host_ip",
         *(f"networks[0].{name}" for name in ("mac_address", "link_local_ips", "interface_name")),
     ]
+
+
+def test_what_an_earlier_release_accepted_can_still_be_scaled() -> None:
+    stored = replace(GOOD, endpoint=EndpointSpec(ports=(PortConfig(target_port=80, host_ip="localhost"),)))
+    validate.service(replace(stored, mode=ServiceMode(replicas=0)), stored)
+    with pytest.raises(Invalid, match="host_ip"):
+        validate.service(stored, GOOD)

@@ -4,12 +4,14 @@ from dataclasses import replace
 
 import pytest
 
+from manager.control.desired import create_service
 from manager.control.volumes import move_volume
+from manager.dispatcher.volume_copy import backup_of
 from manager.orchestrator.copies import backup_secret
 from manager.state import State
 from pyswarm.client import Client
 from pyswarm.clock import SeededIds
-from pyswarm.errors import Conflict
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.nodeconfig import NodeConfig
 from pyswarm.objects import Meta, Secret, Volume
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, BackupSpec, SecretSpec, VolumeSpec
@@ -70,3 +72,44 @@ def test_it_goes_to_no_node_without_room_for_its_service():
         stage._change(lambda tx: move_volume(tx, volume, "n2"))
     with pytest.raises(Conflict, match="insufficient memory"):
         stage.do("restore data n2")
+
+
+def _one_database(*more):
+    stage = Stage()
+    for line in ("node n1", "create db image=a:1 volume=data", "node n2", *more):
+        stage.do(line)
+    return stage, lambda tx: move_volume(tx, tx.view.by_name(Volume, "data"), "n2")
+
+
+def test_a_sidecar_that_has_the_volume_comes_along():
+    stage, move = _one_database()
+    db = stage.view.service_named("db").spec
+    task = replace(db.task, container=replace(db.task.container, network_mode="service:db"))
+    stage._change(lambda tx: create_service(tx, replace(db, name="side", task=task)))
+    stage.tick(5)
+    stage._change(move)
+    stage.tick(100)
+    assert {t.service_name for t in stage.view.tasks_of_node("n2")} == {"db", "side"}
+
+
+def test_a_move_does_not_take_a_restores_place():
+    stage, move = _one_database("freeze", "restore data")
+    with pytest.raises(Conflict, match="being restored"):
+        stage._change(move)
+
+
+def test_a_stacks_secret_names_no_program_and_yields_to_the_clusters():
+    spec = VolumeSpec(name="data", labels={STACK_LABEL: "s"}, backup=BackupSpec(to="/b", secret="s_bk"))
+    labels = {STACK_LABEL: "s", VERSION_OF_LABEL: "s_bk"}
+    data = b"AWS_SECRET_ACCESS_KEY=a\n# A=b\n RESTIC_PASSWORD_COMMAND=true"
+    theirs = Secret(id="a", spec=SecretSpec(name="s_x", labels=labels, data=data))
+    ours = Secret(id="b", spec=SecretSpec(name="s_bk", data=b"RESTIC_PASSWORD_FILE=/key"))
+
+    def used(*secrets):
+        state = State(SeededIds(1))
+        state.load(secrets, 1)
+        return backup_of(state.view, Volume(id="v", spec=spec), bytes).secret
+
+    assert used(theirs, ours) == "RESTIC_PASSWORD_FILE=/key"
+    with pytest.raises(Invalid, match="RESTIC_PASSWORD_COMMAND belongs"):
+        used(theirs)
