@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
@@ -78,7 +78,13 @@ class Planned:
     """Why they would refuse the deploy: the plan shows what is meant all the same."""
 
 
-async def planned(managers: Managers, specs: StackSpecs, prune: bool) -> Planned:
+Planner = Callable[[StackSpecs, StackState, bool, Versions], Awaitable[StackPlan]]
+"""`plan_stack`, somewhere else."""
+
+
+async def planned(
+    managers: Managers, specs: StackSpecs, prune: bool, planner: Planner | None = None
+) -> Planned:
     """What the deploy would change. Raises Invalid for services that wait for each other."""
     versions: Versions = {}
     warnings: tuple[str, ...] = ()
@@ -96,7 +102,8 @@ async def planned(managers: Managers, specs: StackSpecs, prune: bool) -> Planned
         secrets=await managers.secrets(),
         configs=await managers.configs(),
     )
-    return Planned(plan_stack(specs, current, prune, versions), warnings, refused)
+    given = specs, current, prune, versions
+    return Planned(await planner(*given) if planner else plan_stack(*given), warnings, refused)
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

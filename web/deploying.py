@@ -212,8 +212,9 @@ async def plan(call: Call) -> web.StreamResponse:
     given, found, specs = await _good(call)
     from compose.deployment import planned
     from compose.plan import render_json
+    from web import planner
 
-    meant = await planned(call.client, specs, given.prune)
+    meant = await planned(call.client, specs, given.prune, planner.plan)
     return answer(
         {
             **found.told,

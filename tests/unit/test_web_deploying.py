@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -70,6 +71,7 @@ async def test_variables_of_the_servers_process_are_not_filled_in(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TOKEN", "of this process")
+    monkeypatch.setitem(sys.modules, "networkx", None)  # the server does without it
     async with page_over(tmp_path, NODE) as page:
         text = "services: {a: {image: 'x:1', environment: ['A=$TOKEN', 'B=$PWD$HOME']}}"
         found = await page("POST", "/api/compose/plan", sent(text))
