@@ -468,7 +468,10 @@ def _nothing_stops_for_nothing(
         ):
             continue
         there = any(good_node(after, n.id) and node_matches(constraints, n) for n in after.nodes.values())
-        require(there, f"stopped for a task that no node takes ({constraints}): {show(new)}")
+        followed = any(
+            live(t) and running(t) and slot_of(t) == slot_of(new) for t in after.by_service()[service.id]
+        )
+        require(there or followed, f"stopped for a task that no node takes ({constraints}): {show(new)}")
 
 
 def _after_its_predecessor(old: Task | None, new: Task, mates: list[Task], world: World, now: float) -> None:

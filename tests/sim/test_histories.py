@@ -33,6 +33,7 @@ RARE = {
     605949: "a lost node has completed a job's slot whose history is full",
     611771: "another task takes the place that a paused update was waiting for",
     635842: "an update's task fails on a node that has just been paused",
+    710508: "a start-first task gets running on the only node that fits, which has just been paused",
 }
 
 
