@@ -39,7 +39,11 @@ def told(event: EventMessage) -> dict[str, str]:
             found["updatestate"] = service.update_status.state
     if (volume := event.object.volume) is not None:
         moments = {"copy": copied_at(volume), "backup": volume.backups.at, "startedFrom": volume.started_from}
-        found |= {"node": volume.node_id, "error": "; ".join(failing(volume).values()) or volume.trouble}
+        found |= {
+            "node": volume.node_id,
+            "error": "; ".join(failing(volume).values()),
+            "lastMove": volume.trouble,
+        }
         found |= {key: rfc3339(int(at)) for key, at in moments.items() if at}
         if volume.move is not None:
             found |= {on_its_way(volume): volume.move.phase, "to": volume.move.to}

@@ -40,7 +40,7 @@ def tail_of(text: str) -> int:
 @click.option(
     "--level",
     type=click.Choice(LEVELS, case_sensitive=False),
-    help="Only lines that say they are this grave, or more.",
+    help="Only lines that say they are this grave or more, of those that --tail leaves.",
 )
 @click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names in output.")
 @click.option("--no-task-ids", is_flag=True, help="Do not include task IDs in output.")

@@ -29,7 +29,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.gotemplate import Struct
 from pyswarm.objects import Volume
 from pyswarm.specs import Driver, VolumeSpec
-from pyswarm.volumes import Copy, all_copies, copies_of, remove_volume
+from pyswarm.volumes import Copy, all_copies, arrived, copies_of, remove_volume
 from pyswarm.volumes import prune as prune_volumes
 
 if TYPE_CHECKING:
@@ -160,7 +160,9 @@ def _copy(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
     return {
         "Node": copy.node.description.hostname + (f" ({use})" if use else ""),
         "Size": "N/A" if copy.size is None else human.decimal_size(copy.size),
-        "LastWriter": f"as of {human.ago(copy.copied_at, app.now())}" if use and copy.copied_at else last,
+        "LastWriter": f"as of {human.ago(copy.copied_at, app.now()).lower()}"
+        if use and copy.copied_at
+        else last,
     }
 
 
@@ -213,7 +215,7 @@ def _begins(app: App, volume: Volume, copy: Copy | None) -> str:
         return "goes on with what the node has, or empty"
     if volume.started_from:
         size = "" if copy.size is None else f" of {human.decimal_size(copy.size)}"
-        return f"goes on from a copy{size} as of {human.ago(volume.started_from, app.now())}"
+        return f"goes on from a copy{size} as of {human.ago(volume.started_from, app.now()).lower()}"
     held = (
         "what the node has" if copy.size is None else f"the {human.decimal_size(copy.size)} that the node has"
     )
@@ -241,15 +243,8 @@ async def move(app: App, client: Client, ref: str, node: str, detach: bool) -> N
 
 async def _arrival(client: Client, found: Volume, *, detach: bool) -> None:
     """Say how far a volume is on its way, until it is there."""
-    phase = ""
-    while not detach and found.move is not None:
-        if found.move.phase != phase:
-            phase = found.move.phase
-            warn(f"{found.spec.name}: {phase}")
-        await client.news(("type", "volume"))
-        found = await client.get(Volume, found.id)
-    if found.trouble:
-        raise Conflict(f"volume {found.spec.name} is where it was: {found.trouble}")
+    if not detach:
+        await arrived(client, found, lambda phase: warn(f"{found.spec.name}: {phase}"))
     click.echo(found.spec.name)
 
 

@@ -11,6 +11,7 @@ from pyswarm import nodes
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.node_commands import LoadVolume, SaveVolume
 from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.volumes import arrived
 
 if TYPE_CHECKING:
     from manager.store.backup_images import Writer
@@ -74,11 +75,8 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
         if name in loaded or volume.node_id in ("", own.id):
             continue
         try:
-            found = await client.restore(volume, "latest", own.id)
-            while found.move is not None:
-                await client.news(("type", "volume"))
-                found = await client.get(Volume, found.id)
-            (lost if found.trouble else came).append(name)
+            await arrived(client, await client.restore(volume, "latest", own.id))
+            came.append(name)
         except PyswarmError:
             lost.append(name)
     return came, lost

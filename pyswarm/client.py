@@ -55,7 +55,7 @@ from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.counts import ServiceCounts, counts_of
-from pyswarm.errors import PermissionDenied, Unavailable
+from pyswarm.errors import Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -303,6 +303,8 @@ class Client:
 
     async def restore(self, volume: Volume, snapshot: str, node: str = "") -> Volume:
         """Let the volume go on from a backup, on the node or its home: `Volume.move` tells how far it is."""
+        if not snapshot:  # the same request without one says where the volume is
+            raise Invalid("the backup has no name: give its id, or latest")
         request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node)
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 

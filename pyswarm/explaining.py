@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from pyswarm import human
 from pyswarm.advice import advice
+from pyswarm.clock import rfc3339
 from pyswarm.convergence import Progress, assess
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
@@ -66,18 +67,25 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     name = found.spec.name
     failures = sorted((t for t in tasks if t.status.state in _FAILED), key=lambda t: -t.status.timestamp)
     last = failures[0] if failures else None
-    data = [text for each in _volumes_of(found, tasks, cluster) for text in _failover(each, cluster)]
+    volumes = _volumes_of(found, tasks, cluster)
+    data = [text for each in volumes for text in _failover(each, cluster)]
     if progress.verdict == "stable":
         said = (_well(progress, cluster), *_scar(failures, cluster), *data)
         return Answer(about=name, well=True, said=said)
     trouble = " ".join([progress.why, *(each.reason for each in progress.lagging)])
-    said = [_short_of(progress, tasks, cluster), *_reasons(progress), *_failures(failures, tasks, cluster)]
-    said += [*_update(found), *data]
+    said = [
+        _short_of(progress, tasks, cluster),
+        *_reasons(progress),
+        *data,
+        *_failures(failures, tasks, cluster),
+    ]
+    said += _update(found)
     held = next((each.reason for each in progress.lagging if way_out(each.reason)), "")
     todo = [
         advice(held or f"{trouble} {last.status.err if last else ''}", name),
         *_waiting(progress),
-        _back(found),
+        *(_from_backup(each, cluster) for each in volumes),
+        "" if held else _back(found),
     ]
     return Answer(
         about=name,
@@ -287,14 +295,14 @@ def everything(cluster: Cluster) -> list[Answer]:
 def volume(found: Volume, cluster: Cluster) -> Answer:
     """It is not well while what is to keep its data fails. Of a lost home its services tell, which wait for it."""
     name, failed = found.spec.name, failing(found)
-    said = [f"The last {what} of this volume failed: {why}." for what, why in failed.items()]
+    said = [f"Its {what} has failed: {why}." for what, why in failed.items()]
     if found.node_id:
         down = ", which does not answer" if lost(cluster.known.node(found.node_id)) else ""
         said.append(f"Its data are on {cluster.host(found.node_id)}{down}.")
     if found.move is not None:
         said.append(f"It is {on_its_way(found)} to {cluster.host(found.move.to)}: {found.move.phase}.")
     for what, moment in (("copy", copied_at(found)), ("backup", found.backups.at)):
-        if moment:
+        if moment and not (what == "copy" and lost(cluster.known.node(found.node_id))):
             said.append(f"Its newest {what} is of {cluster.ago(moment)}.")
     said += _failover(found, cluster)
     ways = {
@@ -305,7 +313,7 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
         about=name,
         well=not failed,
         said=tuple(said) or ("It has no home: each node has its own, or nobody has written to it.",),
-        todo=tuple(ways[what] for what in failed),
+        todo=tuple(filter(None, (*(ways[what] for what in failed), _from_backup(found, cluster)))),
     )
 
 
@@ -318,12 +326,20 @@ def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
     """How old the data are that a service goes on from when their node is lost."""
     name, home = found.spec.name, cluster.known.node(found.node_id)
     if found.copies and lost(home):
-        yield f"The volume {name} has a copy of {cluster.ago(copied_at(found))}."
+        when = "when somebody says so"
         if home is not None and found.spec.failover is not None:
             left = home.status.since + found.spec.failover - cluster.now
-            yield f"That takes over {f'in {_span(left)}' if left > 0 else 'when its node takes tasks'}."
+            when = f"in {_span(left)}" if left > 0 else "when its node takes tasks"
+        yield f"The volume {name} has a copy of {cluster.ago(copied_at(found))}, which takes over {when}."
     elif found.started_from:
         yield (
-            f"The volume {name} went on from a copy of {cluster.ago(found.started_from)}, without what its former "
+            f"The volume {name} went on from a copy of {rfc3339(int(found.started_from))}, without what its former "
             "node wrote later."
         )
+
+
+def _from_backup(found: Volume, cluster: Cluster) -> str:
+    if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
+        return ""
+    age = cluster.ago(found.backups.at)
+    return f"`pyswarm volume restore --node NODE {found.spec.name}` brings its backup of {age}."

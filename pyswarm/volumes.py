@@ -89,6 +89,26 @@ def _copy(node: Node, row: Mapping[str, Any]) -> Copy:
     )
 
 
+async def arrived(client: Client, volume: Volume, say: Callable[[str], object] = str) -> None:
+    """Wait for the move or restore that the volume has just begun, and `say` each phase. Raises Conflict when that has
+    come to nothing, or something else has taken its place."""
+    asked, now, phase = volume.move, volume, ""
+    if asked is None:
+        return
+    while now.move is not None and now.move.since == asked.since:
+        if now.move.phase != phase:
+            say(phase := now.move.phase)
+        await client.news(("type", "volume"))
+        now = await client.get(Volume, now.id)
+    if now.trouble or now.move is not None or now.node_id != asked.to or now.started_from:
+        name = f"volume {now.spec.name}"
+        why = (
+            now.trouble.removeprefix(f"{name}: ")
+            or f"something came between: see pyswarm why {now.spec.name}"
+        )
+        raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'is where it was'}: {why}")
+
+
 async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
     """Remove a volume, its record and every copy; returns what the copies were. Raises Conflict while a service needs
     it, and without `force` when the node that has its data does not answer."""

@@ -77,12 +77,17 @@ def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) ->
     if volume.move is not None and not volume.move.snapshot:
         raise Conflict(f"volume {name} is on its way to another node: restore it when it is there")
     wanted = query.find(tx.view, "node", node).id if node else volume.node_id
-    to = tx.view.get(Node, wanted) or _first_home(tx.view, volume)
+    fitting = _fitting(tx.view, volume)
+    to = tx.view.get(Node, wanted) or next(iter(fitting), None)
+    if to is None:
+        raise Conflict(f"volume {name} cannot be restored: no node takes its services; name one with --node")
     home = tx.view.get(Node, volume.node_id)
     in_use = home is not None and home.status.state == NodeState.READY and users(tx.view, name, home.id)
     refused = f"volume {name} cannot be restored on node {to.description.hostname}"
     if reason := node_reason((), to):
-        raise Conflict(f"{refused}: it is {reason}")
+        raise Conflict(f"{refused}: it is {reason}; name another one with --node")
+    if fitting and to not in fitting:  # after the loss of all machines none fits, and the data come first
+        raise Conflict(f"{refused}: its services may not run there, but on {fitting[0].description.hostname}")
     if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, [volume], to)):
         raise Conflict(f"{refused}: {reason}")
     phase = "copying" if in_use and not leaving(volume) else "stopping"
@@ -92,16 +97,11 @@ def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) ->
     return restored
 
 
-def _first_home(view: View, volume: Volume) -> Node:
-    """A node where the volume's services may run. Raises Conflict when there is none."""
+def _fitting(view: View, volume: Volume) -> list[Node]:
+    """The nodes where the volume's services may run."""
     services = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
     wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
-    for node in view.nodes():
-        if not node_reason(wanted, node):
-            return node
-    raise Conflict(
-        f"volume {volume.spec.name} cannot be restored: no node takes its services; name one with --node"
-    )
+    return [node for node in view.nodes() if not node_reason(wanted, node)]
 
 
 _NO_BACKUP = (

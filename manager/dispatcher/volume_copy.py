@@ -53,7 +53,10 @@ Locks = defaultdict[str, asyncio.Lock]
 
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
     """The record of what a node had of a volume before another copy took its place."""
-    return Volume(id=id, spec=VolumeSpec(name=name, labels={KEPT_OF: volume.spec.name}), node_id=node_id)
+    stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
+    return Volume(
+        id=id, spec=VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name}), node_id=node_id
+    )
 
 
 def still_of(spec: VolumeSpec) -> Still:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from manager.dispatcher.volume_copy import Copy, backup_of, data_path_of, kept_volume
 from manager.dispatcher.volume_work import VolumeWork
-from manager.orchestrator.copies import Due, backups_due, due, pause, with_copy
+from manager.orchestrator.copies import Due, backups_due, due, misreported, pause, with_copy
 from manager.planner import Transaction
 from manager.state import Changed, View
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
@@ -41,6 +41,7 @@ class VolumeKeeper(VolumeWork):
         async with asyncio.TaskGroup() as group:
             while True:
                 self._news.clear()
+                await self._report_lacks()
                 now = self._clock.now()
                 found, next_copy = await self._controller.read(lambda view, now=now: due(view, now))
                 backups, next_backup = await self._controller.read(
@@ -58,6 +59,11 @@ class VolumeKeeper(VolumeWork):
                 with suppress(TimeoutError):
                     async with asyncio.timeout(min(LOOK, max(min(next_copy, next_backup) - now, 0.1))):
                         await self._news.wait()
+
+    async def _report_lacks(self) -> None:
+        if await self._controller.read(misreported):
+            with suppress(Conflict, Unavailable):  # the next look does it
+                await self._controller.submit(lambda tx: [tx.put(each) for each in misreported(tx.view)])
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision

@@ -91,7 +91,11 @@ def _left(view: View, before: Volume, after: Volume | None) -> list[str]:
     if after is None or after.node_id in ("", before.node_id):
         same = after is not None and after.move == before.move
         return [before.node_id] if before.node_id and not same else []
-    return [before.node_id] if before.node_id else [n.id for n in view.nodes() if n.id != after.node_id]
+    return (
+        [before.node_id]
+        if before.node_id
+        else [n.id for n in view.nodes() if n.id != after.node_id or after.move]
+    )
 
 
 def _readers_before(view: View, volume: Volume) -> list[str]:

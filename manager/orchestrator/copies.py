@@ -24,6 +24,7 @@ BEGINNING = 3.0
 """Seconds between looks at whether a service has started that has a volume."""
 RETRY_BACKUP = 900.0
 """Seconds at most after a backup that came to nothing."""
+_NO_NODE = "missing: no other node can take its services"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -126,6 +127,8 @@ def due(view: View, now: float) -> tuple[Sequence[Due], float]:
             soonest = min(soonest, now + BEGINNING)
             continue
         every = volume.spec.every or COPY_EVERY
+        if volume.copy_trouble.endswith(_NO_NODE):  # any task that ends may make room
+            soonest = min(soonest, now + pause(volume))
         for node_id in wanted_on(view, volume, home):
             copy = copy_on(volume, node_id)
             when = copy.at + every if copy is not None else 0.0
@@ -193,14 +196,21 @@ def too_few(view: View, volume: Volume) -> str:
         return ""
     missing = volume.spec.copies - 1 - len(wanted_on(view, volume, home))
     if missing > 0:
-        return f"{missing} of its copies {'is' if missing == 1 else 'are'} missing: no other node can take its services"
-    return volume.copy_trouble
+        return f"{missing} of its copies {'is' if missing == 1 else 'are'} {_NO_NODE}"
+    return "" if volume.copy_trouble.endswith(_NO_NODE) else volume.copy_trouble
+
+
+def misreported(view: View) -> Sequence[Volume]:
+    """The volumes whose records do not say `too_few`, as they should be."""
+    found = ((v, too_few(view, v)) for v in view.volumes() if v.spec.copies > 1 and v.move is None)
+    return [replace(volume, copy_trouble=lack) for volume, lack in found if lack != volume.copy_trouble]
 
 
 def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
     """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
-    return replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)], copy_trouble="")
+    lack = volume.copy_trouble if volume.copy_trouble.endswith(_NO_NODE) else ""
+    return replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)], copy_trouble=lack)
 
 
 def backup_secret(view: View, volume: Volume) -> Secret | None:

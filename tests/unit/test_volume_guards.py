@@ -5,16 +5,17 @@ from dataclasses import replace
 import pytest
 
 from manager.control.desired import create_service
-from manager.control.volumes import move_volume
-from manager.dispatcher.volume_copy import backup_of
+from manager.control.volumes import bind_volume, move_volume
+from manager.dispatcher.volume_copy import backup_of, kept_volume
 from manager.orchestrator.copies import backup_secret
 from manager.state import State
 from pyswarm.client import Client
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.nodeconfig import NodeConfig
-from pyswarm.objects import Meta, Secret, Volume
+from pyswarm.objects import Meta, Secret, Volume, VolumeMove
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, BackupSpec, SecretSpec, VolumeSpec
+from pyswarm.volumes import arrived
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
 
@@ -59,6 +60,11 @@ async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot
         ) as client:
             with pytest.raises(Conflict, match="in use by the backups"):
                 await client.remove("secret", "bk")
+            data = await client.get(Volume, "data")
+            with pytest.raises(Invalid, match="has no name"):
+                await client.restore(data, "", "n2")
+            with pytest.raises(Conflict, match="something came between"):
+                await arrived(client, replace(data, move=VolumeMove(to="n2", group="v", snapshot="latest")))
             with pytest.raises(Conflict, match="db could not follow"):
                 await client.move(await client.get(Volume, "data"), "n2")
 
@@ -113,3 +119,22 @@ def test_a_stacks_secret_names_no_program_and_yields_to_the_clusters():
     assert used(theirs, ours) == "RESTIC_PASSWORD_FILE=/key"
     with pytest.raises(Invalid, match="RESTIC_PASSWORD_COMMAND belongs"):
         used(theirs)
+
+
+def test_a_restore_ends_although_the_volume_had_no_home():
+    stage, _ = _one_database()
+    stage._change(lambda tx: bind_volume(tx, tx.view.by_name(Volume, "data"), ""))
+    stage.do("restore data n1")
+    stage.do("tick 1m")
+    assert stage.view.by_name(Volume, "data").move is None
+
+
+def test_a_lost_volume_is_restored_where_its_service_may_run():
+    stage, _ = _one_database("node n3", "update db constraint=node.id!=n2", "down n1")
+    with pytest.raises(Conflict, match="may not run there, but on n3"):
+        stage.do("restore data n2")
+
+
+def test_what_is_kept_of_a_volume_is_its_stacks():
+    volume = Volume(id="v", spec=VolumeSpec(name="s_data", labels={STACK_LABEL: "s"}))
+    assert kept_volume("k", volume, "s_data.kept", "n1").spec.labels[STACK_LABEL] == "s"

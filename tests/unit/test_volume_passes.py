@@ -181,3 +181,22 @@ async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest
         await controller.submit(lambda tx: tx.put(replace(volume, move=VolumeMove(to="n2", group="v"))))
         await controller.submit(lambda tx: tx.put(volume))
         assert await begun.acquire()
+
+
+async def test_a_copy_that_has_no_place_is_told_of_until_it_has_one() -> None:
+    ids, clock = RandomIds(), SystemClock()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    keeper = VolumeKeeper(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    said = asyncio.Queue[str]()
+    controller.observe(
+        lambda _, changes: [said.put_nowait(c.obj.copy_trouble) for c in changes if c.obj.id == "v"]
+    )
+    home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
+    volume = Volume(id="v", spec=VolumeSpec(name="data", copies=2), node_id="n1")
+    async with asyncio.timeout(5), beside(controller.run(), keeper.run()):
+        await controller.loaded.wait()
+        await controller.submit(lambda tx: [tx.put(home), tx.put(volume)])
+        await said.get()
+        assert "1 of its copies is missing" in await said.get()
+        await controller.submit(lambda tx: tx.put(replace(home, id="n2")))
+        assert await said.get() == ""

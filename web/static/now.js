@@ -122,13 +122,13 @@ customElements.define(
     #trouble({ kind, id, said, todo, going, log_of: log }) {
       const object = cluster.get(kind, id);
       const update = kind === "service" ? updateOf(object) : null;
-      const text = going && update ? `${update.word}: ${update.done} of ${update.total} are new.` : said.slice(0, 2).join(" ");
+      const text = going && update ? `${update.word}: ${update.done} of ${update.total} are new.` : said.filter((each, i) => i < 2 || each.startsWith("The volume")).join(" ");
       return h(
         "li",
         { key: `${kind}/${id}` },
         icon(going && kind === "service" ? "restart" : "warn"),
         h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "what" }, h("p", {}, sentence(text)), todo[0] && !(going && kind === "service") && h("p", { class: "todo" }, sentence(todo[0]))),
+        h("div", { class: "what" }, h("p", {}, sentence(text)), todo[0] && !(going && kind === "service") && h("p", { class: "todo" }, sentence(todo.slice(0, 2).join(" ")))),
         log && h("a", { class: "button", href: `/logs?of=${log}` }, icon("logs"), "Log"),
       );
     }
@@ -173,7 +173,7 @@ customElements.define(
     #use(node) {
       const used = use("node", node.id);
       const { nano_cpus: cpus = 0, memory = 0 } = node.description?.resources ?? {};
-      if (!used) return null;
+      if (!used || stateOfNode(node) === "down") return null;
       return h("div", { class: "meters" }, meter("CPU", used.cpu, cpus / 1e9, `${used.cpu.toFixed(1)} of ${cpus / 1e9}`), meter("Memory", used.memory, memory, size(used.memory)));
     }
 

@@ -97,6 +97,7 @@ customElements.define(
       if (volume.move) rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", word: `to ${nameOf(cluster.get("node", volume.move.to))}: ${volume.move.phase ?? "copying"}` })));
       if (volume.trouble) rows.push(h("p", { key: "trouble", class: "bad-text small" }, volume.trouble));
       if (volume.backups?.at) rows.push(h("p", { key: "backup", class: "muted" }, "backed up ", since(volume.backups.at), " ago"));
+      if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `went on from a copy of ${new Date(volume.started_from * 1000).toLocaleString()}`));
       const { trouble } = cluster.said("volume", volume.id);
       if (trouble) rows.push(h("p", { key: "failing", class: "bad-text small" }, trouble.said[0]));
       return rows;
