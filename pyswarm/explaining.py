@@ -5,12 +5,12 @@ An answer says what is wrong and since when, what was tried, and what to do, and
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from pyswarm import human
 from pyswarm.advice import advice
-from pyswarm.clock import rfc3339
 from pyswarm.convergence import Progress, assess
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
@@ -332,10 +332,8 @@ def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
             when = f"in {_span(left)}" if left > 0 else "when its node takes tasks"
         yield f"The volume {name} has a copy of {cluster.ago(copied_at(found))}, which takes over {when}."
     elif found.started_from:
-        yield (
-            f"The volume {name} went on from a copy of {rfc3339(int(found.started_from))}, without what its former "
-            "node wrote later."
-        )
+        moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(found.started_from))
+        yield f"The volume {name} went on from a copy of {moment}, without what its former node wrote later."
 
 
 def _from_backup(found: Volume, cluster: Cluster) -> str:

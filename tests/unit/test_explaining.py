@@ -176,7 +176,7 @@ def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -
     saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
     assert "volume restore --node NODE data" in explaining.service(db, saved).todo[-1]
     after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
-    assert "went on from a copy of 1970-01-01T00:01:55" in explaining.service(db, after).said[-1]
+    assert "went on from a copy of 1970-01-01 00:01:55" in explaining.service(db, after).said[-1]
 
 
 def test_tries_are_counted_beyond_the_history() -> None:
