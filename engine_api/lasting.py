@@ -12,6 +12,7 @@ from pyswarm.api import EventMessage, LogMessage, LogsRequest
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
 from pyswarm.log_batches import unpacked
+from pyswarm.log_position import Position
 
 PATIENCE = 30.0
 """Seconds without a leader after which a stream breaks off."""
@@ -82,33 +83,23 @@ def missed(before: Mapping[str, EventMessage], now: Mapping[str, EventMessage]) 
             yield replace(event, action="remove")
 
 
-async def lines(client: Client, request: LogsRequest, *, whole: bool = True) -> AsyncGenerator[LogMessage]:
+async def lines(
+    client: Client, request: LogsRequest, *, whole: bool = True, position: Position | None = None
+) -> AsyncGenerator[LogMessage]:
     """Logs; those that are followed go on where they were cut, each line once. Unless `whole`, lines come in the pieces
-    in which they were written."""
-    told: dict[tuple[str, str], tuple[int, int]] = {}
-    """By task and stream: the time of the last line, and how many lines were of that time."""
-    trouble = Trouble()
+    in which they were written. `position` is that of an earlier call for the same."""
+    position, trouble = position or Position(request), Trouble()
     while True:
-        skipped = dict(told)
-        source = client.logs(request) if whole else unpacked(client.log_batches(request))
+        rest = replace(position.rest(), follow=request.follow)
+        source = client.logs(rest) if whole else unpacked(client.log_batches(rest))
         try:
             async with aclosing(cast("AsyncGenerator[LogMessage]", source)) as messages:
                 async for message in messages:
                     trouble.over()
-                    key = (message.task_id, message.stream)
-                    moment, count = skipped.get(key, (0, 0))
-                    if message.nanos < moment or (message.nanos == moment and count):
-                        skipped[key] = (moment, count - (message.nanos == moment))
-                        continue
-                    last, lines = told.get(key, (0, 0))
-                    told[key] = (message.nanos, lines + 1 if message.nanos == last else 1)
-                    yield message
+                    if position.is_new(message):
+                        yield message
             return
         except Unavailable as error:
             if not request.follow:
                 raise
             await trouble.wait(error)
-            if told:
-                # A float has no room for nanoseconds: a little is asked for twice.
-                since = min(moment for moment, _ in told.values()) / 1e9 - 0.001
-                request = replace(request, since=max(request.since, since), tail=-1)

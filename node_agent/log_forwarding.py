@@ -68,13 +68,15 @@ class Forwarder:
         sink = await asyncio.to_thread(open_sink, driver.name, driver.options, origin(task, self._node))
         mark = self._paths.task_state(task.id) / "forwarded"
         before = sent = _read(mark)
-        count = 0
+        count, place = 0, (0, 0)
+        since = max(before[0] / 1e9 - 1e-6, 0.0)  # a float has no room for nanoseconds
         try:
-            async for line in self._logs.read(task.id, Wanted(follow=True, since=before / 1e9)):
-                if line.nanos <= before:
+            async for line in self._logs.read(task.id, Wanted(follow=True, since=since)):
+                place = line.nanos, place[1] + 1 if line.nanos == place[0] else 1
+                if place <= before:
                     continue
                 await asyncio.to_thread(sink.send, line)
-                sent, count = line.nanos, count + 1
+                sent, count = place, count + 1
                 if count % _BATCH == 0:
                     _write(mark, sent)
         finally:
@@ -82,16 +84,18 @@ class Forwarder:
             sink.close()
 
 
-def _read(mark: Path) -> int:
+def _read(mark: Path) -> tuple[int, int]:
+    """The time of the last line that was sent, and its number among those that were written together."""
     try:
-        return int(mark.read_text())
+        nanos, _, number = mark.read_text().partition(" ")
+        return int(nanos), int(number or "1")
     except (FileNotFoundError, ValueError):
-        return 0
+        return 0, 0
 
 
-def _write(mark: Path, sent: int) -> None:
+def _write(mark: Path, sent: tuple[int, int]) -> None:
     with suppress(OSError):  # the task's files may be gone with it
-        mark.write_text(str(sent))
+        mark.write_text(f"{sent[0]} {sent[1]}")
 
 
 def origin(task: Task, node: Node) -> Origin:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import click
@@ -18,6 +19,7 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.concurrency import end
 from pyswarm.errors import NotFound, Unavailable
+from pyswarm.log_position import Position
 from pyswarm.objects import Service
 
 if TYPE_CHECKING:
@@ -82,24 +84,18 @@ class Following:
 
     def __init__(self, client: Client, request: LogsRequest, write: Callable[[LogMessage], None]) -> None:
         self._client, self._request, self._write = client, request, write
-        self._last = 0
         self._lines = 0
         self._task = asyncio.create_task(self._follow())
 
     async def _follow(self) -> None:
-        from dataclasses import replace
-
+        position = Position(self._request)
         while True:
-            try:
-                async for message in self._client.logs(self._request):
+            with suppress(Unavailable):
+                async for message in self._client.logs(position.rest()):
                     self._lines += 1
-                    self._last = max(self._last, message.nanos)
-                    self._write(message)
-            except Unavailable:
-                pass
+                    if position.is_new(message):
+                        self._write(message)
             await asyncio.sleep(QUIET)
-            if self._last:
-                self._request = replace(self._request, since=(self._last + 1) / 1e9)
 
     async def drain(self, most: float = 3.0) -> None:
         """Return when no more lines come."""

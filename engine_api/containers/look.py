@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing, nullcontext, suppress
 from dataclasses import replace
+from functools import partial
 from weakref import WeakKeyDictionary
 
 from aiohttp import web
@@ -14,6 +15,7 @@ from aiohttp import web
 from engine_api import lasting, logs
 from engine_api.call import Call, Route, answer, begun
 from engine_api.containers import view
+from engine_api.containers.followers import following
 from engine_api.containers.view import Container
 from engine_api.containers.watch import end
 from engine_api.deeds import in_container
@@ -25,8 +27,9 @@ from pyswarm.client import Client, whole_lines
 from pyswarm.concurrency import beside, both, until_first
 from pyswarm.container_state import LIVE
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.node_commands import Changes, Health, InspectImage, Stats, Top
-from pyswarm.objects import ContainerStats, Node, Service, Task, TaskStatus
+from pyswarm.log_position import Position
+from pyswarm.node_commands import Changes, Health, InspectImage, Sizes, Stats, Top
+from pyswarm.objects import ContainerStats, Node, Service, Task
 from pyswarm.tasks import last_made
 
 PAUSE = 1.0
@@ -107,7 +110,10 @@ async def inspect(call: Call) -> web.Response:
     container, known = await both(find(call.client, call.part("id")), call.client.networks())
     image = await image_of(call.client, container)
     shown = view.inspect(container, {each.id: each for each in known}, image)
-    shown = view.with_places(shown, call.backend.config.state_dir)
+    shown = dict(view.with_places(shown, call.backend.config.state_dir))
+    if call.flag("size"):
+        written = (await nodes.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
+        shown |= {"SizeRw": written, "SizeRootFs": written + image.get("Size", 0)}
     if container.running and container.task is not None and "Health" in shown["State"]:
         with suppress(PyswarmError):
             shown["State"]["Health"] |= await nodes.ask(
@@ -122,6 +128,11 @@ async def inspect(call: Call) -> web.Response:
 async def show_logs(call: Call) -> web.StreamResponse:
     """All that a container has said, of one made by hand since it was made; with `follow` until it ends."""
     container = await find(call.client, call.part("id"))
+    with following(call, container.id) if call.flag("follow") else nullcontext():
+        return await _logs(call, container)
+
+
+async def _logs(call: Call, container: Container) -> web.StreamResponse:
     task, alone = container.task, container.service is not None
     request = logs.request(
         call,
@@ -142,13 +153,6 @@ async def show_logs(call: Call) -> web.StreamResponse:
     return response
 
 
-async def _lines(client: Client, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    async with aclosing(lasting.lines(client, request, whole=False)) as messages:
-        async for message in messages:
-            if not message.warning:
-                yield message
-
-
 async def followed(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
     """What there is and what comes, until the container has ended; then what it said last."""
     async with aclosing(_pieces(client, container, request)) as pieces:
@@ -158,29 +162,21 @@ async def followed(client: Client, container: Container, request: LogsRequest) -
 
 async def _pieces(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
     """The same before lines are put together, so that none that has begun is lost when the container ends."""
-    last = 0
-    if container.running:
-        async with (
-            beside(end(client, container)) as (ended,),
-            aclosing(_until(ended, client, replace(request, follow=True))) as messages,
-        ):
-            async for message in messages:
-                last = max(last, message.nanos)
-                yield message
-    # A float has no room for nanoseconds: a little is asked for twice, and told once.
-    since = max(request.since, last / 1e9 - 0.001) if last else request.since
-    rest = replace(request, follow=False, since=since, tail=-1 if last else request.tail)
-    async with aclosing(_lines(client, rest)) as lines:
-        async for message in lines:
-            if message.nanos > last:
-                yield message
+    read = partial(lasting.lines, client, whole=False, position=Position(request))
+    parts = (
+        [_until_its_end(client, container, read(replace(request, follow=True)))] if container.running else []
+    )
+    for part in (*parts, read(replace(request, follow=False))):
+        async with aclosing(part):
+            async for message in part:
+                if not message.warning:
+                    yield message
 
 
-async def _until(
-    ended: asyncio.Future[TaskStatus], client: Client, request: LogsRequest
+async def _until_its_end(
+    client: Client, container: Container, lines: AsyncGenerator[LogMessage]
 ) -> AsyncGenerator[LogMessage]:
-    """Lines as they come, until something else has happened."""
-    async with aclosing(_lines(client, request)) as lines:
+    async with beside(end(client, container)) as (ended,), aclosing(lines):
         while True:
             async with beside(anext(lines, None)) as (following,):
                 await until_first(following, ended)

@@ -99,6 +99,8 @@ async def test_lines_reach_the_server_once(tmp_path: Path) -> None:
         for _ in range(2):
             async with asyncio.timeout(5), asyncio.TaskGroup() as group:
                 Forwarder(paths, Logs(paths), NODE).keep({"t1": task}, group)
-        assert [server.recv(1000).rpartition(b": ")[2] for _ in range(2)] == [b"one", b"two"]
+            with paths.log("t1").open("a") as log:
+                log.write("2023-11-14T22:13:20.000000002+00:00 stderr F as old\n")
+        assert [server.recv(1000).rpartition(b": ")[2] for _ in range(3)] == [b"one", b"two", b"as old"]
         with pytest.raises(BlockingIOError):
             server.recv(1000)

@@ -1,0 +1,29 @@
+"""Wherever a log is cut, its reader gets each line once."""
+
+import pytest
+
+from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.log_position import Position
+
+LOG = [
+    LogMessage(task_id="t", nanos=18 * 10**17 + at * 10**6, data=b"%d" % i)
+    for i, at in enumerate((1, 1, 2, 2, 2, 3))
+]
+
+
+def _rest(position):
+    since = position.rest().since
+    return [each for each in LOG if each.nanos >= since * 1e9 and position.is_new(each)]
+
+
+@pytest.mark.parametrize("cut", range(len(LOG) + 1))
+def test_among_lines_of_one_time_too(cut):
+    position = Position(LogsRequest())
+    assert all(map(position.is_new, LOG[:cut]))
+    assert _rest(position) == LOG[cut:]
+
+
+def test_a_tail_is_not_told_twice():
+    position = Position(LogsRequest(tail=1))
+    assert position.is_new(LOG[4])
+    assert _rest(position) == LOG[5:]
