@@ -20,6 +20,7 @@ from engine_api.transfers import tagged
 from pyswarm import nodes
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.node_commands import RED, BuildImage, InspectImage, PruneImages
+from pyswarm.pruning import chosen
 from pyswarm.references import familiar
 
 _STEP = re.compile(r"STEP (\d+/\d+): (.*)")
@@ -162,7 +163,12 @@ def _json(call: Call, name: str) -> Any:
 
 async def prune(call: Call) -> web.Response:
     """The steps that builds left are images without a name."""
-    result = await nodes.ask(call.client, PruneImages(all=False))
+    pairs = (("until" if key == "unused-for" else key, value) for key, value in call.filters())
+    meant = chosen(pairs, call.backend.clock.now())
+    asked = PruneImages(
+        steps=True, all=call.flag("all"), before=meant.before, labels=meant.labels, without=meant.without
+    )
+    result = await nodes.ask(call.client, asked)
     return answer({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})
 
 

@@ -162,6 +162,8 @@ class Call:
             found = json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)) or b"{}")
         except (binascii.Error, ValueError):
             raise Invalid(f"{header} must be base64url of JSON: see `docker login`") from None
+        if found is None:  # Go's nil map
+            return {}
         if not isinstance(found, dict):
             raise Invalid(f"{header} must hold a JSON object: see `docker login`")
         return cast("Mapping[str, Any]", found)
@@ -203,7 +205,7 @@ def read_filters(text: str) -> Pairs:
     pairs: list[tuple[str, str]] = []
     for key, values in cast("dict[str, Any]", found).items():
         if isinstance(values, Mapping):
-            values = [value for value, wanted in cast("Mapping[str, Any]", values).items() if wanted]
+            values = list(cast("Mapping[str, Any]", values))  # a set, whatever its keys map to
         if not isinstance(values, list):
             raise wrong
         pairs += [(key, str(value)) for value in cast("list[Any]", values)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -13,7 +14,7 @@ from engine_api.call import Call, Route, answer, done
 from engine_api.containers.look import image_of, refreshed
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, sent, told
-from engine_api.transfers import tagged
+from engine_api.transfers import tagged, tags_here
 from pyswarm import nodes
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.node_commands import (
@@ -56,27 +57,48 @@ def _summary(found: Image) -> Image:
     }
 
 
+async def _name(call: Call) -> str:
+    """The image that the path names. Its id may be shorter here than where a service names it."""
+    name = call.part("name")
+    if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await tags_here(call, short[1]):
+        here = await nodes.ask(call.client, ListImages(all=True, users=False))
+        ids = [each["Id"] for each in here if each["Id"].startswith(f"sha256:{short[1]}")]
+        return ids[0] if len(ids) == 1 else name
+    return name
+
+
 async def _inspected(call: Call, name: str) -> Image:
+    """Raises NotFound, also for another platform than the image's: a node keeps one of each."""
     try:
-        return await nodes.ask(call.client, InspectImage(name=name))
+        found = await nodes.ask(call.client, InspectImage(name=name))
     except NotFound:
         raise NotFound(f"No such image: {tagged(name)}") from None
+    own = found.get("Os"), found.get("Architecture")
+    asked = [
+        set(re.findall(r"\w+", text)) for key in ("platform", "platforms") for text in call.texts(key) if text
+    ]
+    if asked and not any(words.issuperset(own) for words in asked):
+        raise NotFound(f"image {name} is here for {own[0]}/{own[1]} alone")
+    return found
 
 
 async def inspect(call: Call) -> web.Response:
-    found = await _inspected(call, call.part("name"))
+    name = await _name(call)
+    found = await _inspected(call, name)
     return answer(structs.image(found, former=versions.asked(call.request.path) < (1, 45)))
 
 
 async def history(call: Call) -> web.Response:
-    await _inspected(call, call.part("name"))
-    return answer(await nodes.ask(call.client, ImageHistory(name=call.part("name"))))
+    name = await _name(call)
+    await _inspected(call, name)
+    return answer(await nodes.ask(call.client, ImageHistory(name=name)))
 
 
 async def tag(call: Call) -> web.Response:
-    found = await _inspected(call, call.part("name"))
+    name = await _name(call)
+    found = await _inspected(call, name)
     target = tagged(call.text("repo"), call.text("tag"))
-    await nodes.ask(call.client, TagImage(source=call.part("name"), target=target))
+    await nodes.ask(call.client, TagImage(source=name, target=target))
     to_image(call, "tag", found["Id"], familiar(target))
     return done(201)
 
@@ -85,10 +107,11 @@ async def tag(call: Call) -> web.Response:
 
 
 async def remove(call: Call) -> web.Response:
-    image = await _inspected(call, call.part("name"))
+    name = await _name(call)
+    image = await _inspected(call, name)
     if not call.flag("force") and len(image.get("RepoTags") or ()) < 2:
         await _refuse_if_awaited(call, image)
-    asked = RemoveImages(references=(call.part("name"),), force=call.flag("force"))
+    asked = RemoveImages(references=(name,), force=call.flag("force"))
     return answer(await nodes.ask(call.client, asked))
 
 
@@ -134,6 +157,7 @@ async def prune(call: Call) -> web.Response:
 async def _archive(call: Call, names: Sequence[str]) -> web.StreamResponse:
     if not names:
         raise Invalid("name at least one image")
+    names = [tag for name in names for tag in await tags_here(call, name) or [name]]
     saved = [(await _inspected(call, name))["Id"] for name in names]
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
     response = await sent(call, response, SaveImages(references=tuple(names)))
@@ -143,7 +167,7 @@ async def _archive(call: Call, names: Sequence[str]) -> web.StreamResponse:
 
 
 async def get(call: Call) -> web.StreamResponse:
-    return await _archive(call, [call.part("name")])
+    return await _archive(call, [await _name(call)])
 
 
 async def get_all(call: Call) -> web.StreamResponse:
@@ -155,7 +179,7 @@ async def load(call: Call) -> web.StreamResponse:
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         names.extend(result["loaded"])
-        return [{"stream": f"Loaded image: {name}\n"} for name in names]
+        return [{"stream": f"Loaded image{' ID' * name.startswith('sha256:')}: {name}\n"} for name in names]
 
     response = await told(
         call,

@@ -70,7 +70,7 @@ async def _shown(
     call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool
 ) -> AsyncIterator[bytes]:
     """What the client is sent, a line or many at a time."""
-    timestamps, details = call.flag("timestamps"), call.flag("details")
+    timestamps, details = call.flag("timestamps"), call.flag("details") and not runs  # a container has none
     if not (timestamps or details or wanted.follow):
         lines, task = Lines(tty), ""
         async for message in call.client.log_batches(wanted):

@@ -15,6 +15,7 @@ from engine_api.containers.host_config import DEFAULT_NETWORK
 from engine_api.containers.view import Container, containers, endpoints
 from engine_api.structs.fields import as_object
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.names import part_of
 from pyswarm.objects import Network
 from pyswarm.pruning import chosen
 from pyswarm.specs import Driver, NetworkSpec
@@ -57,7 +58,7 @@ def _fits(own: Network, filters: Pairs) -> bool:
     for key, value in filters:
         wanted.setdefault(key, []).append(value)
     return all(
-        any(value in own.id for value in values) if key in ("id", "name") else facts.get(key) in values
+        any(part_of(value, own.id) for value in values) if key in ("id", "name") else facts.get(key) in values
         for key, values in wanted.items()
     )
 

@@ -14,6 +14,7 @@ from engine_api.lists import Entries, answer_of
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import both
 from pyswarm.counts import ServiceCounts
+from pyswarm.errors import NotFound
 from pyswarm.names import random_name
 from pyswarm.objects import Service
 from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
@@ -43,8 +44,18 @@ def _entry(
 _TOLD = Entries(_entry)
 
 
+async def _found(call: Call) -> Service:
+    return _no_container(await call.client.get(Service, call.part("id")))
+
+
+def _no_container(service: Service) -> Service:
+    if service.spec.standalone:
+        raise NotFound(f"service {service.spec.name} not found")
+    return service
+
+
 async def inspect(call: Call) -> web.Response:
-    service, usual = await both(call.client.get(Service, call.part("id")), _usual(call))
+    service, usual = await both(_found(call), _usual(call))
     return answer(structs.service(_seen(service, usual), defaults=call.flag("insertDefaults")))
 
 
@@ -71,7 +82,7 @@ async def create(call: Call) -> web.Response:
 
 async def update(call: Call) -> web.Response:
     """Write a new spec, or go back to the previous one (`rollback=previous`)."""
-    service = await call.current(Service)
+    service = _no_container(await call.current(Service))
     if call.text("rollback") == "previous":
         await call.client.rollback(service)
         return answer({"Warnings": None})
@@ -88,12 +99,12 @@ def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:
 
 
 async def remove(call: Call) -> web.Response:
-    await call.client.remove("service", call.part("id"))
+    await call.client.remove("service", (await _found(call)).id)
     return done()
 
 
 async def show_logs(call: Call) -> web.StreamResponse:
-    service = await call.client.get(Service, call.part("id"))
+    service = await _found(call)
     wanted = logs.request(call, services=(service.id,))
     return await logs.stream(call, wanted, tty=service.spec.task.container.tty)
 

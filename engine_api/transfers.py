@@ -39,6 +39,7 @@ _BAR = 50
 def tagged(name: str, tag: str = "") -> str:
     """The name with its tag or digest, `latest` if neither is said."""
     if tag:
+        name = re.sub(r"(:[\w.-]+)?(@.*)?\Z", "", name)
         return f"{name}@{tag}" if tag.startswith("sha256:") else f"{name}:{tag}"
     return name if _is_tagged(name) else f"{name}:latest"
 
@@ -178,15 +179,18 @@ async def _pulled(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]
 # ------------------------------------------------------------------------------------------- push
 
 
+async def tags_here(call: Call, name: str) -> list[str]:
+    """What a name means that may be a whole repository's."""
+    if _is_tagged(name):
+        return [name]
+    here = await nodes.ask(call.client, ListImages(users=False))
+    return [tag for each in here for tag in each["RepoTags"] if tag.rpartition(":")[0] == familiar(name)]
+
+
 async def push(call: Call) -> web.StreamResponse:
     """Push a tag; without one, all that are here."""
     name, auth = call.part("name"), call.registry_auth()
-    chosen = [tagged(name, call.text("tag"))]
-    if not call.text("tag") and not _is_tagged(name):
-        here = await nodes.ask(call.client, ListImages())
-        chosen = [
-            tag for each in here for tag in each["RepoTags"] if tag.rpartition(":")[0] == familiar(name)
-        ]
+    chosen = [tagged(name, call.text("tag"))] if call.text("tag") else await tags_here(call, name)
     repository = parse(name).repository
 
     async def everything() -> AsyncGenerator[Line]:

@@ -17,6 +17,7 @@ from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.labels import ANONYMOUS, carries
+from pyswarm.names import part_of
 from pyswarm.node_commands import ListVolumes
 from pyswarm.objects import Volume
 from pyswarm.pruning import chosen
@@ -44,20 +45,31 @@ async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> d
 
 
 async def ls(call: Call) -> web.Response:
-    """With filters the cluster's own; else what this node has beside them, too."""
-    pairs = call.filters()
-    found = await _records(call.client, pairs)
-    if all(key in ("name", "label") for key, _ in pairs):
-        here = await _on_node(call.client)
-        found |= {name: row for name, row in here.items() if name not in found and _passes(row, pairs)}
+    """The cluster's own, and what this node has beside them."""
+    client, pairs = call.client, call.filters()
+    found = await _records(client, pairs)
+    known = {each.spec.name for each in await client.volumes()}
+    used: set[str] = set()
+    if any(key == "dangling" for key, _ in pairs):
+        used = {m.source for each in await client.services() for m in each.spec.task.container.mounts}
+        used |= {each["Name"] for each in await nodes.ask(client, ListVolumes()) if each.get("Tasks")}
+    for name, row in (await _on_node(client)).items():
+        if name not in known and _passes(row, pairs, used=name in used):
+            found[name] = row
     return answer({"Volumes": [found[name] for name in sorted(found)], "Warnings": None})
 
 
-def _passes(row: Row, pairs: tuple[tuple[str, str], ...]) -> bool:
-    names = [value for key, value in pairs if key == "name"]
-    labels = row.get("Labels") or {}
-    return (not names or any(name in row["Name"] for name in names)) and all(
-        carries(labels, value) for key, value in pairs if key == "label"
+def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool:
+    def holds(key: str, value: str) -> bool:
+        return {
+            "name": part_of(value, row["Name"]),
+            "label": carries(row.get("Labels") or {}, value),
+            "driver": value == "local",
+            "dangling": used != (value.lower() in ("true", "1")),
+        }.get(key, False)
+
+    return all(
+        (all if key == "label" else any)(holds(*each) for each in pairs if each[0] == key) for key, _ in pairs
     )
 
 
@@ -97,8 +109,15 @@ async def update(call: Call) -> web.Response:
 async def remove(call: Call) -> web.Response:
     """The record, and the data on every node."""
     name = call.part("name")
-    if not call.flag("force"):
+    try:
         await _found(call.client, name)
+    except NotFound:
+        if call.flag("force"):
+            return done(204)
+        raise
+    if not call.flag("force"):
+        with suppress(NotFound):
+            await volumes.refuse_away(call.client, await call.client.get(Volume, name))
     try:
         await call.client.remove("volume", name, force=call.flag("force"))
     except NotFound:
@@ -117,12 +136,16 @@ async def _users(client: Client, name: str) -> list[Container]:
 
 
 async def prune(call: Call) -> web.Response:
-    """Remove volumes that nothing uses: those without a name, with the filter `all=true` others too."""
+    """Remove this node's volumes that nothing uses: those without a name, with the filter `all=true` others too."""
     pairs = call.filters()
     everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
     meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
     pruned = await volumes.prune(
-        call.client, meant, named=everything, trying=lambda: suppress(Conflict, NotFound)
+        call.client,
+        meant,
+        named=everything,
+        trying=lambda: suppress(Conflict, NotFound),
+        on=call.backend.config.node_id,
     )
     return answer({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
 

@@ -17,6 +17,7 @@ from pyswarm.human import image
 from pyswarm.labels import carries, of_container
 from pyswarm.objects import Task
 from pyswarm.ports import among
+from pyswarm.references import familiar
 from pyswarm.specs import PortConfig
 
 Ports = Sequence[tuple[int, str]]
@@ -91,7 +92,7 @@ def _ancestor(found: Traits, value: str) -> bool:
     whole = bare if ":" in bare.rpartition("/")[2] else f"{bare}:latest"
     return (
         value in (found.image, found.image.partition("@")[2])
-        or named == whole
+        or familiar(named) == familiar(whole)
         or (len(id) >= 4 and found.image_id.startswith(id))
     )
 

@@ -51,3 +51,8 @@ def did_you_mean(word: str, names: Iterable[str]) -> str:
         word, known, n=1
     )
     return f" (did you mean {found[0]}?)" if found else ""
+
+
+def part_of(wanted: str, name: str) -> bool:
+    """For filters by name: `^` and `$` mean its ends. Whole regular expressions could keep a manager busy for ever."""
+    return wanted in f"^{name}$"

@@ -170,6 +170,8 @@ class PruneImages(NodeRequest[Pruned]):
     without: tuple[str, ...] = ()
     keep: tuple[str, ...] = ()
     """References of images that stay."""
+    steps: bool = False
+    """Those alone that builds have left."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

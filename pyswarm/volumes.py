@@ -113,12 +113,12 @@ async def remove_volume(client: Client, volume: Volume, *, force: bool = False) 
     """Remove a volume, its record and every copy; returns what the copies were. Raises Conflict while a service needs
     it, and without `force` when the node that has its data does not answer."""
     if volume.node_id and not force:
-        await _refuse_away(client, volume)
+        await refuse_away(client, volume)
     await client.remove("volume", volume.id, force=force)
     return await remove_copies(client, volume.spec.name)
 
 
-async def _refuse_away(client: Client, volume: Volume) -> None:
+async def refuse_away(client: Client, volume: Volume) -> None:
     home = next((node for node in await client.nodes() if node.id == volume.node_id), None)
     if home is not None and home.status.state != NodeState.READY:
         raise Conflict(
@@ -140,20 +140,36 @@ async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
 
 
 async def prune(
-    client: Client, chosen: Chosen, *, named: bool, trying: Callable[[], AbstractContextManager[object]]
+    client: Client,
+    chosen: Chosen,
+    *,
+    named: bool,
+    trying: Callable[[], AbstractContextManager[object]],
+    on: str = "",
 ) -> Pruned:
     """Remove the chosen volumes that nothing uses, with what the nodes have of them: those without a name, and with
-    `named` the others too. `trying` stands round each removal, for what the managers refuse."""
+    `named` the others too. `trying` stands round each removal, for what the managers refuse. `on` is the id of the
+    only node that is meant."""
     deleted: list[str] = []
+    asked = [node for node in await nodes.ready(client) if on in ("", node.id)]
+    spared = {node.id for node in await client.nodes()} - {node.id for node in asked}
     for volume in await client.volumes([("dangling", "true")]):
+        if volume.node_id in spared:
+            continue
         if (named or ANONYMOUS in volume.spec.labels) and chosen.takes(volume.spec.labels, 0):
             with trying():
                 await client.remove("volume", volume.id)
                 deleted.append(volume.spec.name)
     # A node that has nothing of a service just now may still hold the volume that the service waits for.
     keep = {volume.spec.name for volume in await client.volumes()}
+    keep |= {
+        m.source
+        for s in await client.services()
+        for m in s.spec.task.container.mounts
+        if m.type == "volume" and m.source
+    }
     reclaimed = 0
-    for node in await nodes.ready(client):
+    for node in asked:
         rows = await nodes.ask(client, ListVolumes(), node=node.id) if chosen != Chosen() else ()
         others = {row["Name"] for row in rows if not chosen.takes(row["Labels"], 0)} - set(deleted)
         done = await nodes.ask(

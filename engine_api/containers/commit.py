@@ -8,24 +8,31 @@ from collections.abc import Sequence
 from aiohttp import web
 
 from engine_api.call import Call, Route, answer
-from engine_api.containers import host_config
+from engine_api.containers import host_config, view
 from engine_api.containers.archives import reached
 from engine_api.containers.look import find, image_of
 from engine_api.deeds import in_container, to_image
-from engine_api.structs.fields import Json, as_labels, as_object, as_texts
+from engine_api.structs.fields import Json, as_int, as_labels, as_object, as_texts
 from engine_api.transfers import tagged
 from pyswarm import nodes
 from pyswarm.errors import Invalid
 from pyswarm.node_commands import Commit
 from pyswarm.references import familiar
 
+_SETS = ("ExposedPorts", "Volumes")
+_HEALTH_TIMES = {"Interval": "interval", "Timeout": "timeout", "StartPeriod": "start-period"}
+
 
 async def commit(call: Call) -> web.Response:
     """The image is on the container's node."""
     container = reached(await find(call.client, call.text("container")))
     asked = as_object(await call.body(), "body")
-    own = (await image_of(call.client, container)).get("Config") or {}
-    config = host_config.config(container.spec.container, own, "")
+    image = await image_of(call.client, container)
+    own, shown = image.get("Config") or {}, view.inspect(container, {}, image)["Config"]
+    config = {
+        **host_config.config(container.spec.container, own, ""),
+        **{name: shown.get(name) for name in _SETS},
+    }
     changes = [line for text in call.texts("changes") for line in text.splitlines() if line.strip()]
     name = tagged(call.text("repo"), call.text("tag")) if call.text("repo") else ""
     question = Commit(
@@ -34,7 +41,7 @@ async def commit(call: Call) -> web.Response:
         author=call.text("author"),
         comment=call.text("comment"),
         pause=call.flag("pause", True),
-        instructions=(*instructions({**config, **_given(asked)}, own), *changes),
+        instructions=(*instructions(_merged(config, asked), own), *changes),
     )
     made = await nodes.ask(call.client, question, node=container.node)
     id = f"sha256:{made['id']}"
@@ -44,10 +51,13 @@ async def commit(call: Call) -> web.Response:
     return answer({"Id": id}, 201)
 
 
-def _given(asked: Json) -> Json:
-    """What a client says of the image's configuration."""
-    names = ("Cmd", "Entrypoint", "Env", "Labels", "User", "WorkingDir")
-    return {name: asked[name] for name in names if asked.get(name)}
+def _merged(config: Json, asked: Json) -> Json:
+    """With what a client says of the image's configuration."""
+    found = {**config, **{name: value for name, value in asked.items() if value}}
+    found["Env"] = [*as_texts(config.get("Env"), "Env"), *as_texts(asked.get("Env"), "Env")]
+    for name in ("Labels", *_SETS):
+        found[name] = {**as_object(config.get(name), name), **as_object(asked.get(name), name)}
+    return found
 
 
 def instructions(config: Json, image: Json) -> Sequence[str]:
@@ -65,10 +75,25 @@ def instructions(config: Json, image: Json) -> Sequence[str]:
         for name, value in as_labels(config.get("Labels"), "Labels").items()
         if labels.get(name) != value
     ]
-    for name, word in (("User", "USER"), ("WorkingDir", "WORKDIR")):
+    for name, word in (("User", "USER"), ("WorkingDir", "WORKDIR"), ("StopSignal", "STOPSIGNAL")):
         if config.get(name) and config.get(name) != image.get(name):
             lines.append(f"{word} {config[name]}")
+    ports, volumes = (sorted({*(config.get(name) or ())} - {*(image.get(name) or ())}) for name in _SETS)
+    lines += [f"EXPOSE {_quoted(port)}" for port in ports]
+    lines += [f"VOLUME {json.dumps(volumes)}"] if volumes else []
+    if config.get("Healthcheck") != image.get("Healthcheck"):
+        lines += _health(as_object(config.get("Healthcheck"), "Healthcheck"))
     return lines
+
+
+def _health(check: Json) -> Sequence[str]:
+    kind, *words = as_texts(check.get("Test"), "Healthcheck.Test") or ("",)
+    if not words:
+        return ["HEALTHCHECK NONE"] if kind == "NONE" else []
+    flags = [f"--{flag}={as_int(check[key], key)}ns" for key, flag in _HEALTH_TIMES.items() if check.get(key)]
+    flags += [f"--retries={as_int(check['Retries'], 'Retries')}"] if check.get("Retries") else []
+    command = ["/bin/sh", "-c", *words] if kind == "CMD-SHELL" else words
+    return [" ".join(("HEALTHCHECK", *flags, "CMD", json.dumps(command)))]
 
 
 def _quoted(text: str) -> str:

@@ -130,14 +130,16 @@ async def start(call: Call) -> web.StreamResponse:
     asked = call.request.app[KEY].get(call.part("id"))
     body = as_object(await call.body(), "body")
     if asked.running or asked.exit_code is not None:
-        raise Conflict(f"exec {asked.id} has already run")
+        text = f"exec {asked.id} has already run"
+        if as_bool(body.get("Detach"), "Detach"):
+            raise Conflict(text)
+        second = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"))  # Watchtower starts twice
+        await second.write("stdout", f"{text}\r\n".encode())
+        return second.close()
     live(await find(call.client, asked.container.id))
-    in_container(
-        call,
-        asked.container,
-        f"exec_start: {asked.start.argv[0]} {' '.join(asked.start.argv[1:])}",
-        execID=asked.id,
-    )
+    in_container(call, asked.container, f"exec_start: {_told(asked.start.argv)}", execID=asked.id)
+    if all(size := _size(body.get("ConsoleSize"))):
+        await asked.session.resize(*size)
     if as_bool(body.get("Detach"), "Detach"):
         await call.request.app[KEY].detach(call.client, asked)
         return done()

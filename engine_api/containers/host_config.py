@@ -359,6 +359,8 @@ def _check_drivers(mounts: Sequence[Mount], usual: str) -> None:
 def bind(text: str) -> Mount:
     """`SOURCE:TARGET[:OPTIONS]`: a path of the node or the name of a volume. Raises Invalid."""
     parts = text.split(":")
+    if len(parts) == 1 and text.startswith("/"):
+        return Mount(type="volume", target=text)  # without a name
     source, target = (parts[0], parts[1]) if len(parts) > 1 else ("", "")
     options = parts[2].split(",") if len(parts) == 3 else []
     unknown = [each for each in options if each not in _BIND_OPTIONS and each not in _PROPAGATION]

@@ -15,6 +15,7 @@ from engine_api.call import Call, Route, answer, begun, done
 from engine_api.containers import asked, host_config, naming
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.changing import by_hand, change, changeable
+from engine_api.containers.followers import served
 from engine_api.containers.look import find, live, refreshed
 from engine_api.containers.view import Container, containers, exit_code
 from engine_api.containers.watch import PATIENCE, NotStarted, end, removal, seen, started
@@ -289,6 +290,8 @@ async def remove(call: Call) -> web.Response:
 
 async def discard(client: Client, container: Container, service: Service, *, volumes: bool) -> None:
     """Remove a container at once, and return when it is gone; `volumes`: those without a name too."""
+    if not container.running:
+        await served(container.id)
     runs = await client.tasks([("service", service.id)])
     with suppress(NotFound):
         await client.remove("service", service.id)
@@ -302,15 +305,17 @@ async def discard(client: Client, container: Container, service: Service, *, vol
     for config in await client.configs([("label", f"{OF_CONTAINER}={service.id}")]):
         with suppress(NotFound):
             await client.remove("config", config.id)
-    if volumes and container.task is not None:
-        for mount in service.spec.task.container.mounts:
-            if ANONYMOUS in mount.volume_labels:
-                with suppress(PyswarmError):
-                    await nodes.ask(client, RemoveVolume(name=mount.source), node=container.task.node_id)
+    own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
+    if volumes and own and container.task is not None:
+        # Of a container that was never started its node knows nothing.
+        others = {m.source for each in await client.services() for m in each.spec.task.container.mounts}
+        for name in sorted(own - others):
+            with suppress(PyswarmError):
+                await nodes.ask(client, RemoveVolume(name=name), node=container.task.node_id)
 
 
 async def prune(call: Call) -> web.Response:
-    """Remove the containers made by hand that do not run."""
+    """Remove this node's containers made by hand that do not run."""
     meant = chosen(call.filters(), call.backend.clock.now())
     gone: list[str] = []
     found = containers(await call.client.services(), await call.client.tasks())
@@ -321,7 +326,9 @@ async def prune(call: Call) -> web.Response:
     for each in found:
         if each.service is None or each.state not in ("created", "exited"):
             continue
-        if meant.takes(each.spec.container.labels, each.created):
+        if each.node in ("", call.backend.config.node_id) and meant.takes(
+            each.spec.container.labels, each.created
+        ):
             await discard(call.client, each, each.service, volumes=False)
             gone.append(each.id)
     return answer({"ContainersDeleted": gone, "SpaceReclaimed": sum(sizes.get(id, 0) for id in gone)})

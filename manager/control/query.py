@@ -12,7 +12,7 @@ from pyswarm.api import Filter, TaskCounts
 from pyswarm.counts import count_tasks
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.labels import carries
-from pyswarm.names import did_you_mean
+from pyswarm.names import did_you_mean, part_of
 from pyswarm.objects import (
     KINDS,
     SLOT_OF_LABEL,
@@ -94,7 +94,7 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
     everything = [each for each in objects(view, kind) if seen(each) and not removed(each)]
     for matches in (
         [o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)],
-        [o for o in everything if ref and o.id.startswith(ref)],
+        [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # nobody is shown those ids
     ):
         live = _live(matches)
         if len(live) == 1:
@@ -136,7 +136,7 @@ def _name_prefix(obj: Object, value: str, view: View) -> bool:
 
 def _name_contains(obj: Object, value: str, view: View) -> bool:
     del view
-    return value in display_name(obj)
+    return part_of(value, display_name(obj))
 
 
 def _one_of(key: str, value: str, known: Sequence[str]) -> None:
@@ -259,6 +259,7 @@ def _means(task: Task, name: str) -> bool:
 
 
 def _dangling(obj: Object, value: str, view: View) -> bool:
+    _one_of("dangling", value.lower(), ("true", "1", "false", "0"))
     return in_use(obj, view) != (value.lower() in ("true", "1"))
 
 
@@ -285,8 +286,8 @@ _FILTERS: Mapping[Kind, Mapping[str, Matcher]] = {
     },
     "network": {**_COMMON, "driver": _driver, "scope": _scope, "type": _network_type, "dangling": _dangling},
     "volume": {**_COMMON, "driver": _driver, "dangling": _dangling},
-    "secret": _COMMON,
-    "config": _COMMON,
+    "secret": {**_COMMON, "name": _name_prefix},
+    "config": {**_COMMON, "name": _name_prefix},
     "cluster": {},
 }
 

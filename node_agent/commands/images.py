@@ -148,6 +148,7 @@ class ImageCommands:
             before=asked.before,
             labels=asked.labels,
             without=asked.without,
+            steps=asked.steps,
         )
         return {"deleted": list(deleted), "reclaimed": freed}
 

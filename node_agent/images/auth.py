@@ -45,6 +45,7 @@ def encode_header(credentials: Credentials, server: str = "") -> str:
 
 
 def _from_entry(entry: Mapping[str, Any]) -> Credentials:
+    entry = {key.lower(): value for key, value in entry.items() if value is not None}  # as Go reads JSON
     username, password = str(entry.get("username", "")), str(entry.get("password", ""))
     packed = entry.get("auth")
     if isinstance(packed, str) and packed and not username:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from node_agent.images.holding import Holders
 from node_agent.images.library import Library
@@ -11,6 +11,7 @@ from node_agent.images.naming import meant
 from node_agent.images.pull import Pulls
 from node_agent.images.store import StoredImage
 from pyswarm.errors import Conflict, Invalid
+from pyswarm.labels import carries
 from pyswarm.references import familiar, parse
 
 _OLD_ENOUGH = 3600.0
@@ -29,6 +30,9 @@ class Cleaner:
         takes the name. Returns lines as docker prints them."""
         image = self._library.get(reference)
         names = _named(image, reference)
+        if force and not names and "@" in reference:  # other repositories' names stay
+            repository = familiar(reference.partition("@")[0])
+            names = [name for name in image.names if familiar(name).rpartition(":")[0] == repository]
         if names and len(image.names) > len(names):
             await self._library.buildah.run("rmi", *names)
             return [f"Untagged: {familiar(name)}" for name in names]
@@ -52,11 +56,12 @@ class Cleaner:
         before: float | None = None,
         labels: Sequence[str] = (),
         without: Sequence[str] = (),
+        steps: bool = False,
     ) -> tuple[Sequence[str], int]:
         """Remove images without a name (with `all_images`, all) that no task here uses and that are not in
         `keep` (references or ids); and the steps of builds older than an hour. Only those that were made `before`
         that Unix time, have each of `labels` (`key` or `key=value`) and none of `without`. Returns the ids removed
-        and the bytes freed."""
+        and the bytes freed. `steps`: nothing but those."""
         size = self._library.disk_use()
         kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
         used = kept | set(await self._holders.used())
@@ -65,6 +70,7 @@ class Cleaner:
             image
             for image in self._library.store.images()
             if image.id not in used
+            and (image.cache or not steps)
             and _prunable(image, all_images, old)
             and (before is None or image.created < before)
             and self._labelled(image, labels, without)
@@ -76,8 +82,8 @@ class Cleaner:
         if not wanted and not unwanted:
             return True
         labels = self._library.store.config(image).labels
-        return all(_has_label(labels, each) for each in wanted) and not any(
-            _has_label(labels, each) for each in unwanted
+        return all(carries(labels, each) for each in wanted) and not any(
+            carries(labels, each) for each in unwanted
         )
 
     async def collect(
@@ -126,12 +132,6 @@ class Cleaner:
         except Invalid:
             return False
         return True
-
-
-def _has_label(labels: Mapping[str, str], wanted: str) -> bool:
-    """Whether there is that label, `key` or `key=value`."""
-    key, equals, value = wanted.partition("=")
-    return key in labels and (not equals or labels[key] == value)
 
 
 def _named(image: StoredImage, reference: str) -> Sequence[str]:

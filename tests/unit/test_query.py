@@ -125,7 +125,8 @@ def ids(kind: Kind, *filters: tuple[str, str]) -> list[str]:
         ("network", [("type", "custom")], ["net2"]),
         ("network", [("type", "builtin")], ["net1"]),
         ("network", [("dangling", "true")], ["net1", "net2"]),
-        ("config", [("name", "on")], ["conf1"]),
+        ("config", [("name", "co")], ["conf1"]),
+        ("config", [("name", "on")], []),
     ],
 )
 def test_filters(kind: Kind, filters: list[tuple[str, str]], found: list[str]) -> None:

@@ -316,7 +316,7 @@ def test_all_ports_of_the_image_are_published_when_asked_for() -> None:
 @pytest.mark.parametrize(
     ("host", "message"),
     [
-        ({"Binds": ["/data"]}, "HostConfig.Binds: '/data': write SOURCE:/TARGET"),
+        ({"Binds": ["data"]}, "HostConfig.Binds: 'data': write SOURCE:/TARGET"),
         ({"Binds": ["/a:b"]}, "HostConfig.Binds: '/a:b'"),
         ({"Binds": ["/a:/b:rx"]}, "write SOURCE:/TARGET"),
         ({"Memory": "64m"}, "HostConfig.Memory must be a whole number, not a string"),

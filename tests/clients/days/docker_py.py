@@ -286,6 +286,53 @@ def images():
         api.remove_image(f"py:{tag}")
 
 
+def corners():
+    """Mostly what must stay when something else goes."""
+    said = client.containers.run("busybox", "sh -c 'sleep 0.3; seq 50000'", remove=True)
+    say("lines that are read after the removal", said.count(b"\n"))
+    say("a bind without a source", client.containers.run("busybox", "ls -d /d", volumes=["/d"]))
+    store = client.containers.get(api.create_container("busybox", "true", name="store", volumes=["/d"]))
+    fill = client.containers.run("busybox", "sh -c 'echo kept >/d/f'", volumes_from=["store"], detach=True)
+    fill.wait()
+    fill.remove(v=True)
+    name = store.attrs["Mounts"][0]["Name"]
+    api.prune_volumes()
+    say(
+        "data of a container that never ran",
+        client.containers.run("busybox", "cat /d/f", volumes_from=["store"]),
+    )
+    for wanted in ({"dangling": True}, {"dangling": False}, {"driver": "local"}, {"name": f"^{name}$"}):
+        say(
+            f"its volume by {next(iter(wanted))}",
+            name in [each.name for each in client.volumes.list(filters=wanted)],
+        )
+    refused("a container removed as a service", api.remove_service, "store")
+    secret = client.secrets.create(name="password", data=b"x")
+    say("secrets by name", [len(api.secrets(filters={"name": part})) for part in ("pass", "word")])
+    secret.remove()
+
+    check = {"test": ["CMD", "true"], "interval": 7 * 10**9, "retries": 2}
+    options = {"environment": ["A=1"], "labels": {"a": "b"}, "stop_signal": "SIGINT", "healthcheck": check}
+    full = api.create_container("busybox", IDLE, ports=[81], volumes=["/v"], **options)["Id"]
+    api.start(full)
+    say("size", "SizeRw" in api.get(api._url(f"/containers/{full}/json?size=1")).json())
+    twice = api.exec_create(full, "true")
+    api.exec_start(twice)
+    refused("exec started again", api.exec_start, twice)
+    made = api.commit(full, conf={"Env": ["B=2"], "Labels": {"c": "d"}, "ExposedPorts": {"9/tcp": {}}})["Id"]
+    config = api.inspect_image(made[7:15])["Config"]
+    say("committed", of(config, "ExposedPorts Volumes StopSignal Healthcheck"))
+    say("merged", {"A=1", "B=2"} <= {*config["Env"]}, {"a", "c"} <= {*config["Labels"]})
+    api.prune_builds()
+    refused("an image without a name after the builder's prune", api.inspect_image, made)
+    api.tag(made, "several", "1")
+    api.tag(made, "several:old", "2")
+    with tarfile.open(fileobj=io.BytesIO(b"".join(api.get_image("several")))) as saved:
+        tags = [tag for each in json.load(saved.extractfile("manifest.json")) for tag in each["RepoTags"]]
+    say("a repository saved", sorted(tag.rpartition("/")[2] for tag in tags))
+    api.remove_image(made, force=True)
+
+
 def services():
     secret = client.secrets.create(name="word", data="magic", labels={"day": "py"})
     config = client.configs.create(name="text", data="{{.Service.Name}}", templating={"name": "golang"})
@@ -332,7 +379,7 @@ def services():
 
 
 if __name__ == "__main__":
-    for part in (one_offs, settings, a_life, logs, networks, volumes, images, services):
+    for part in (one_offs, settings, a_life, logs, networks, volumes, images, corners, services):
         print(f"\n## {part.__name__}")
         part()
         for container in api.containers(all=True):
