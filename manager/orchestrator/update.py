@@ -174,10 +174,8 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
             return False
         # The present spec failed here and is not to be tried again; its predecessor stays.
         return not (context.clean(newest) and newest.status.state in SELF_ENDED)
-    if (
-        context.service.update_status is not None
-        and context.service.update_status.state == "rollback_started"
-    ):
+    status = context.service.update_status
+    if status is not None and status.state in ("rollback_started", "rollback_paused"):
         return False
     return not context.clean(newest)
 

@@ -34,6 +34,7 @@ RARE = {
     611771: "another task takes the place that a paused update was waiting for",
     635842: "an update's task fails on a node that has just been paused",
     710508: "a start-first task gets running on the only node that fits, which has just been paused",
+    718694: "a paused rollback has empty slots, which are no reason to go on",
 }
 
 
