@@ -166,7 +166,10 @@ async def prune(call: Call) -> web.Response:
     pairs = (("until" if key == "unused-for" else key, value) for key, value in call.filters())
     meant = chosen(pairs, call.backend.clock.now())
     asked = PruneImages(
-        steps=True, all=call.flag("all"), before=meant.before, labels=meant.labels, without=meant.without
+        steps="all" if call.flag("all") else "old",
+        before=meant.before,
+        labels=meant.labels,
+        without=meant.without,
     )
     result = await nodes.ask(call.client, asked)
     return answer({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})

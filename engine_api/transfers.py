@@ -38,7 +38,7 @@ _BAR = 50
 
 def tagged(name: str, tag: str = "") -> str:
     """The name with its tag or digest, `latest` if neither is said."""
-    if tag:
+    if tag and ("@" not in name or tag.startswith("sha256:")):
         name = re.sub(r"(:[\w.-]+)?(@.*)?\Z", "", name)
         return f"{name}@{tag}" if tag.startswith("sha256:") else f"{name}:{tag}"
     return name if _is_tagged(name) else f"{name}:latest"

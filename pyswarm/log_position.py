@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import replace
 
 from pyswarm.api import LogMessage, LogsRequest
@@ -12,17 +13,23 @@ class Position:
 
     def __init__(self, request: LogsRequest) -> None:
         self._request = request
-        self._told: dict[tuple[str, str], tuple[int, int, bytes]] = {}
-        """By task and stream: the time of the last line, how many lines were of that time, and its text."""
+        self._told: dict[tuple[str, str], tuple[int, int]] = {}
+        """By task and stream: the time of the last line, and how many lines were of that time."""
         self._repeated = dict(self._told)
+        self._lines = Counter[str]()
+        """By task."""
 
     def rest(self) -> LogsRequest:
         """What to ask for now; of its answer only what `is_new` counts."""
-        self._repeated = dict(self._told)
         if not self._told:
             return self._request
-        # A float has no room for nanoseconds: a little is asked for twice.
-        since = min(moment for moment, _, _ in self._told.values()) / 1e9 - 1e-6
+        last: dict[str, int] = {}
+        for (task, stream), (moment, count) in self._told.items():
+            last[task] = max(last.get(task, 0), moment)
+            # A tail begins anywhere among the lines of one time, and ends with the last of them.
+            whole = self._lines[task] == self._request.tail
+            self._repeated[task, stream] = (moment + 1, 0) if whole else (moment, count)
+        since = min(last.values()) / 1e9 - 1e-6  # a float has no room for nanoseconds
         return replace(self._request, since=max(self._request.since, since), tail=-1)
 
     def is_new(self, message: LogMessage) -> bool:
@@ -30,13 +37,12 @@ class Position:
         if message.warning:
             return True
         key = (message.task_id, message.stream)
-        moment, count, text = self._repeated.get(key, (0, 0, b""))
-        if message.nanos < moment:
+        moment, count = self._repeated.get(key, (0, 0))
+        if message.nanos < moment or (message.nanos == moment and count):
+            self._repeated[key] = (moment, count - (message.nanos == moment))
             return False
-        if message.nanos == moment and count:
-            # A tail may have begun anywhere among them, so that there are more than were counted.
-            self._repeated[key] = (moment, max(count - 1, message.data != text), text)
-            return False
-        last, lines, _ = self._told.get(key, (0, 0, b""))
-        self._told[key] = (message.nanos, lines + 1 if message.nanos == last else 1, message.data)
+        last, lines = self._told.get(key, (0, 0))
+        if message.nanos >= last:  # else the clock was set back
+            self._told[key] = (message.nanos, lines + 1 if message.nanos == last else 1)
+        self._lines[message.task_id] += 1
         return True

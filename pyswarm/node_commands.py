@@ -170,8 +170,8 @@ class PruneImages(NodeRequest[Pruned]):
     without: tuple[str, ...] = ()
     keep: tuple[str, ...] = ()
     """References of images that stay."""
-    steps: bool = False
-    """Those alone that builds have left."""
+    steps: str = ""
+    """Those alone that builds have left: the `old` ones, or `all`. Agents of 0.1.0 take no notice of it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

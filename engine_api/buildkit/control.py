@@ -104,7 +104,7 @@ class Builder:
         return pb.DiskUsageResponse()
 
     async def prune(self, asked: pb.Empty, context: Any) -> AsyncGenerator[pb.UsageRecord]:
-        done = await nodes.ask(self._backend.client, PruneImages(steps=True))
+        done = await nodes.ask(self._backend.client, PruneImages(steps="old"))
         if done["deleted"]:
             yield pb.UsageRecord(id=f"{len(done['deleted'])} steps", size=done["reclaimed"])
 

@@ -434,6 +434,8 @@ class Allocator:
         self, work: _Round, task: Task, wishes: Iterable[NetworkAttachmentSpec]
     ) -> tuple[NetworkAttachment, ...]:
         attachments: dict[str, NetworkAttachment] = {}
+        service = work.view.get(Service, task.service_id)
+        one = task.slot <= 1 or (service is not None and service.replicas == 1)  # has the hardware address
         for wish in wishes:
             network = work.network(wish.target)
             if network is None:
@@ -441,9 +443,7 @@ class Allocator:
             if not has_addresses(network.spec) or network.id in attachments:
                 continue
             addresses, first = self._take(work, network, wish.addresses, ("task", task.id))
-            wished = (
-                wish.mac_address.replace("-", ":").lower() if task.slot <= 1 else ""
-            )  # one replica has it
+            wished = wish.mac_address.replace("-", ":").lower() if one else ""
             attachments[network.id] = NetworkAttachment(
                 network_id=network.id,
                 addresses=tuple(addresses),

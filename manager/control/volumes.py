@@ -23,6 +23,8 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     node_id = query.find(tx.view, "node", node).id if node else ""
     moved = started_from_copy(volume, node_id) if node_id and node_id != volume.node_id else volume
     changed = replace(moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="")
+    if volume.move is not None and volume.move.snapshot:
+        changed = replace(changed, trouble="`volume update` has called it off", stranded=False)
     if changed != volume:
         tx.put(changed)
     return changed
@@ -99,7 +101,8 @@ def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) ->
 
 def _fitting(view: View, volume: Volume) -> list[Node]:
     """The nodes where the volume's services may run."""
-    services = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
+    having = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
+    services = [each for each in having if each.spec.mode.kind.startswith("replicated")]
     wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
     return [node for node in view.nodes() if not node_reason(wanted, node)]
 

@@ -159,7 +159,11 @@ def _final(view: View, volume: Volume) -> bool:
     assert volume.move is not None, "it moves"
     home, to = view.get(Node, volume.node_id), view.get(Node, volume.move.to)
     drained = home is not None and home.spec.availability == "drain"
-    return bool(volume.move.error) or not drained or (to is not None and to.status.state == NodeState.READY)
+    return (
+        bool(volume.move.error or volume.move.snapshot)
+        or not drained
+        or (to is not None and to.status.state == NodeState.READY)
+    )
 
 
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:

@@ -143,12 +143,12 @@ class ImageCommands:
 
     async def _prune(self, asked: ask.PruneImages, exchange: Exchange) -> ask.Pruned:
         deleted, freed = await self._images.prune(
-            all_images=asked.all,
+            all_images=asked.all or asked.steps == "all",
             keep=[*self._in_use(), *asked.keep],
             before=asked.before,
             labels=asked.labels,
             without=asked.without,
-            steps=asked.steps,
+            steps=bool(asked.steps),
         )
         return {"deleted": list(deleted), "reclaimed": freed}
 

@@ -654,6 +654,7 @@ def test_a_container_made_by_hand_follows_its_networks_while_it_runs() -> None:
 def test_a_hardware_address_is_the_first_replicas_alone() -> None:
     rounds = start(network("net"))
     web = service("web", networks=[NetworkAttachmentSpec(target="net", mac_address="02-00-00-00-00-0A")])
+    web = replace(web, spec=replace(web.spec, mode=replace(web.spec.mode, replicas=2)))
     rounds.put(web, *new(web, 2))
     assert [t.networks[0].mac_address for t in rounds.tasks(web)] == [
         "02:00:00:00:00:0a",

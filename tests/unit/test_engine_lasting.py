@@ -82,7 +82,7 @@ async def test_followed_logs_go_on_with_each_line_once() -> None:
         line(8, b"y", "u"),
     ]
     leaders = Leaders([before, after])
-    wanted = LogsRequest(follow=True, tail=2)
+    wanted = LogsRequest(follow=True, tail=5)
     told = [each.data async for each in lasting.lines(cast("Client", leaders), wanted)]
     assert told == [b"a", b"b", b"x", b"c", b"y"]
     assert leaders.asked[1] == replace(wanted, tail=-1, since=pytest.approx(4.999999, abs=1e-8))

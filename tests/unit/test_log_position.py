@@ -1,5 +1,7 @@
 """Wherever a log is cut, its reader gets each line once."""
 
+from dataclasses import replace
+
 import pytest
 
 from pyswarm.api import LogMessage, LogsRequest
@@ -27,3 +29,16 @@ def test_a_tail_is_not_told_twice():
     position = Position(LogsRequest(tail=1))
     assert position.is_new(LOG[4])
     assert _rest(position) == LOG[5:]
+
+
+def test_nor_where_its_lines_are_alike():
+    position = Position(LogsRequest(tail=1))
+    assert position.is_new(LOG[0])
+    position.rest()
+    assert not any(map(position.is_new, [LOG[0]] * 3))
+
+
+def test_neither_a_quiet_stream_nor_a_clock_set_back_has_all_read_again():
+    position = Position(LogsRequest())
+    assert all(map(position.is_new, (replace(LOG[0], stream="stderr"), LOG[5], LOG[0])))
+    assert position.rest().since > LOG[4].nanos / 1e9

@@ -102,6 +102,8 @@ def test_a_move_does_not_take_a_restores_place():
     stage, move = _one_database("freeze", "restore data")
     with pytest.raises(Conflict, match="being restored"):
         stage._change(move)
+    stage.do("bind data n1")
+    assert "called it off" in stage.view.by_name(Volume, "data").trouble
 
 
 def test_a_stacks_secret_names_no_program_and_yields_to_the_clusters():
