@@ -48,10 +48,10 @@ async def ls(call: Call) -> web.Response:
     """The cluster's own, and what this node has beside them."""
     client, pairs = call.client, call.filters()
     found = await _records(client, pairs)
-    known = {each.spec.name for each in await client.volumes()}
+    known = {each.spec.name for each in await client.volumes()} if pairs else set(found)
     used: set[str] = set()
     if any(key == "dangling" for key, _ in pairs):
-        used = {m.source for each in await client.services() for m in each.spec.task.container.mounts}
+        used = await volumes.mounted(client)
         used |= {each["Name"] for each in await nodes.ask(client, ListVolumes()) if each.get("Tasks")}
     for name, row in (await _on_node(client)).items():
         if name not in known and _passes(row, pairs, used=name in used):

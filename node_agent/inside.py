@@ -168,12 +168,9 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
     linked = Path(path, member.linkname.lstrip("/"))
     if member.islnk() and (old == linked or not linked.exists()):
         return
-    below = (
-        old != Path(path) and old.name != ".." and old.parent.resolve().is_relative_to(Path(path).resolve())
-    )
-    if (
-        not below or not os.path.lexists(old) or (member.isdir() and old.is_dir())
-    ):  # or a link to one, like /bin
+    if not os.path.lexists(old) or (member.isdir() and old.is_dir()):  # or a link to one, like /bin
+        return
+    if old == Path(path) or old.name == ".." or not old.parent.resolve().is_relative_to(Path(path).resolve()):
         return
     directory = old.is_dir() and not old.is_symlink()
     if directory != member.isdir() and not any_kind:

@@ -139,6 +139,12 @@ async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
     return removed
 
 
+async def mounted(client: Client) -> set[str]:
+    """Names of the volumes that services and containers have, also those that never ran: no node knows of these."""
+    mounts = (each for service in await client.services() for each in service.spec.task.container.mounts)
+    return {each.source for each in mounts if each.type == "volume" and each.source}
+
+
 async def prune(
     client: Client,
     chosen: Chosen,
@@ -162,12 +168,7 @@ async def prune(
                 deleted.append(volume.spec.name)
     # A node that has nothing of a service just now may still hold the volume that the service waits for.
     keep = {volume.spec.name for volume in await client.volumes()}
-    keep |= {
-        m.source
-        for s in await client.services()
-        for m in s.spec.task.container.mounts
-        if m.type == "volume" and m.source
-    }
+    keep |= await mounted(client)
     reclaimed = 0
     for node in asked:
         rows = await nodes.ask(client, ListVolumes(), node=node.id) if chosen != Chosen() else ()

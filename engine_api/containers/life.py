@@ -41,6 +41,7 @@ from pyswarm.node_commands import (
 from pyswarm.objects import Service
 from pyswarm.pruning import chosen
 from pyswarm.specs import ServiceSpec
+from pyswarm.volumes import mounted
 
 OF_CONTAINER = "pyswarm.container"
 """On a config that holds a file which an earlier release copied into a container before its start: the container's
@@ -307,9 +308,7 @@ async def discard(client: Client, container: Container, service: Service, *, vol
             await client.remove("config", config.id)
     own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
     if volumes and own and container.task is not None:
-        # Of a container that was never started its node knows nothing.
-        others = {m.source for each in await client.services() for m in each.spec.task.container.mounts}
-        for name in sorted(own - others):
+        for name in sorted(own - await mounted(client)):
             with suppress(PyswarmError):
                 await nodes.ask(client, RemoveVolume(name=name), node=container.task.node_id)
 

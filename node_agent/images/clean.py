@@ -11,7 +11,7 @@ from node_agent.images.naming import meant
 from node_agent.images.pull import Pulls
 from node_agent.images.store import StoredImage
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.labels import carries
+from pyswarm.pruning import Chosen
 from pyswarm.references import familiar, parse
 
 _OLD_ENOUGH = 3600.0
@@ -82,9 +82,7 @@ class Cleaner:
         if not wanted and not unwanted:
             return True
         labels = self._library.store.config(image).labels
-        return all(carries(labels, each) for each in wanted) and not any(
-            carries(labels, each) for each in unwanted
-        )
+        return Chosen(labels=tuple(wanted), without=tuple(unwanted)).takes(labels, image.created)
 
     async def collect(
         self, keep: Sequence[str] = (), full: Callable[[], float] | None = None
