@@ -19,8 +19,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from node_agent.volume_backup import Repository, VolumeBackups
-from node_agent.volume_copy import VolumeReceiver, VolumeSender, digest
+from node_agent.volumes.backup import Repository, VolumeBackups
+from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
 
 
 def fill(data: Path, files: int) -> None:

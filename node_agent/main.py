@@ -47,8 +47,8 @@ from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
 from node_agent.session import Outbox, Session
 from node_agent.storage import Storage
-from node_agent.volume_direct import Direct
-from node_agent.volume_still import Stillness
+from node_agent.volumes.direct import Direct
+from node_agent.volumes.still import Stillness
 from node_agent.worker import Worker
 from pyswarm import __version__, docker_socket, human, nodeconfig, pki, supervisor, telemetry, tmpfs
 from pyswarm.clock import SystemClock, in_step

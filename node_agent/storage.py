@@ -19,10 +19,10 @@ from node_agent.ports import BindMount, ImageConfig, Paths
 from node_agent.runtime import users
 from node_agent.task_files import TaskFiles
 from node_agent.task_mounts import TaskMounts, refuse_duplicates
-from node_agent.volume_copies import VolumeCopies
-from node_agent.volume_moves import VolumeMoves
-from node_agent.volume_uses import VolumeUses
 from node_agent.volumes import VolumeStore
+from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume

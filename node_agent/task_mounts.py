@@ -17,9 +17,9 @@ from pathlib import Path
 from node_agent import mounts
 from node_agent.ports import BindMount, ImageConfig, Paths, shared_memory
 from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
-from node_agent.volume_copies import VolumeCopies
-from node_agent.volume_uses import VolumeUses
 from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
+from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.uses import VolumeUses
 from pyswarm import docker_socket
 from pyswarm.clock import Clock
 from pyswarm.concurrency import SingleFlight

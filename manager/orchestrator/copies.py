@@ -2,7 +2,7 @@
 
 Keys: `("failover", volume id)`. A volume with `failover` goes on, so long after its home was last heard of, on the node
 with the newest copy. Agents that hear of no manager stop such tasks before that (`node_agent.fence`), so that there are
-never two that write. What the former home has stays there: see `node_agent.volume_moves`.
+never two that write. What the former home has stays there: see `node_agent.volumes.moves`.
 """
 
 from __future__ import annotations

@@ -9,11 +9,11 @@ from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage import Storage
-from node_agent.volume_backup import Repository
-from node_agent.volume_copy import TAR
-from node_agent.volume_direct import Target
-from node_agent.volume_still import Quieting
-from node_agent.volume_uses import VolumeUse
+from node_agent.volumes.backup import Repository
+from node_agent.volumes.copy import TAR
+from node_agent.volumes.direct import Target
+from node_agent.volumes.still import Quieting
+from node_agent.volumes.uses import VolumeUse
 from pyswarm import node_commands as ask
 from pyswarm.clock import rfc3339
 from pyswarm.labels import ANONYMOUS

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.volume_backup import Repository, VolumeBackups
+from node_agent.volumes.backup import Repository, VolumeBackups
 from pyswarm.errors import Invalid, NotFound
 from tests.integration.test_volume_copy import _fill, _seen
 

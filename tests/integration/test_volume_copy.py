@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.volume_copy import VolumeReceiver, VolumeSender, digest, digest_of_list
+from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest, digest_of_list
 from pyswarm.errors import Invalid
 
 pytestmark = pytest.mark.root

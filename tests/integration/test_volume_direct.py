@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.volume_copy import VolumeReceiver, VolumeSender, digest
-from node_agent.volume_direct import Coming, Direct, Target
-from node_agent.volume_moves import VolumeMoves
+from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
+from node_agent.volumes.direct import Coming, Direct, Target
+from node_agent.volumes.moves import VolumeMoves
 from pyswarm import pki
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import beside

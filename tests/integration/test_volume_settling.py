@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.volume_copies import VolumeCopies
-from node_agent.volume_moves import VolumeMoves
-from node_agent.volume_still import Quieting, Stillness
 from node_agent.volumes import LocalVolume, VolumeStore
+from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.still import Quieting, Stillness
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Task
@@ -83,7 +83,7 @@ def test_what_is_being_removed_is_no_volume(tmp_path: Path, monkeypatch: pytest.
     def look(*command: str) -> None:
         left.append([volume.name for volume in store.list()])
 
-    monkeypatch.setattr("node_agent.volumes._delete", look)
+    monkeypatch.setattr("node_agent.volumes.store._delete", look)
     store.remove("data")
     assert left[-1] == []
     assert not store.data("data").exists(), "another one of the name can begin"

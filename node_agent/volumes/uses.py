@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from node_agent.ports import Paths
-from node_agent.volumes import LocalVolume, VolumeStore
+from node_agent.volumes.store import LocalVolume, VolumeStore
 from pyswarm.errors import PyswarmError
 from pyswarm.labels import ANONYMOUS
 

@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from io import FileIO
 from pathlib import Path
 
-from node_agent.volume_copy import Pass, VolumeReceiver, VolumeSender
+from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
 from pyswarm import pki
 from pyswarm.clock import Clock
 from pyswarm.concurrency import beside, until_first

@@ -19,9 +19,9 @@ from functools import partial
 from pathlib import Path
 
 from node_agent import mounts
-from node_agent.volume_backup import Repository, VolumeBackups
-from node_agent.volume_copies import COPIED, RECEIVED, WRITER
-from node_agent.volume_copy import (
+from node_agent.volumes.backup import Repository, VolumeBackups
+from node_agent.volumes.copies import COPIED, RECEIVED, WRITER
+from node_agent.volumes.copy import (
     Piece,
     Still,
     VolumeReceiver,
@@ -31,9 +31,9 @@ from node_agent.volume_copy import (
     digest_of_list,
     flush,
 )
-from node_agent.volume_direct import Coming, Direct, Target
-from node_agent.volume_still import Quieting, Stillness
-from node_agent.volumes import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
+from node_agent.volumes.direct import Coming, Direct, Target
+from node_agent.volumes.still import Quieting, Stillness
+from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from pyswarm.clock import Clock
 from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import Conflict, Unavailable
@@ -150,7 +150,7 @@ class VolumeMoves:
         return arriving if arriving.exists() else self._store.data(name)
 
     async def digest(self, name: str, *, arriving: bool = False, links: bool = True, of: str = "") -> str:
-        """See `volume_copy.digest`; or of what the pass `of` sent."""
+        """See `copy.digest`; or of what the pass `of` sent."""
         if of:
             return await digest_of_list(
                 VolumeSender(self._store.data(name), self._root / name / "sent").list_of(of)

@@ -19,7 +19,7 @@ SIZE_AGE = 10.0
 """Seconds for which a size counts."""
 WRITER = "writer.json"
 RECEIVED, COPIED = "received", "copied"
-"""See `node_agent.volume_moves`."""
+"""See `node_agent.volumes.moves`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from node_agent.volume_copy import Still, VolumeReceiver, VolumeSender
-from node_agent.volumes import remove_tree
+from node_agent.volumes.copy import Still, VolumeReceiver, VolumeSender
+from node_agent.volumes.store import remove_tree
 from pyswarm.errors import Invalid, MissingProgram, NotFound
 from pyswarm.moments import parse_rfc3339
 from pyswarm.specs import KEEP

@@ -25,8 +25,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from node_agent.volume_programs import Stream, ended, jailed, output, running, shell
-from node_agent.volumes import empty_directory, remove_tree
+from node_agent.volumes.programs import Stream, ended, jailed, output, running, shell
+from node_agent.volumes.store import empty_directory, remove_tree
 from pyswarm.concurrency import beside
 from pyswarm.errors import Conflict, Invalid
 

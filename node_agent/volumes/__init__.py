@@ -1,0 +1,21 @@
+"""Named volumes on this node: their store, who uses them, and their copies, moves and backups."""
+
+from node_agent.volumes.store import (
+    LocalVolume,
+    VolumeStore,
+    check_name,
+    copy_tree,
+    empty_directory,
+    from_spec,
+    tree_size,
+)
+
+__all__ = [
+    "LocalVolume",
+    "VolumeStore",
+    "check_name",
+    "copy_tree",
+    "empty_directory",
+    "from_spec",
+    "tree_size",
+]
