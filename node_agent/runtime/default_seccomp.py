@@ -7,7 +7,9 @@ address families those are left out that have served attacks on the kernel (AF_A
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
+from itertools import product
 from typing import Any
 
 Json = dict[str, Any]
@@ -48,8 +50,8 @@ timerfd_gettime timerfd_gettime64 timerfd_settime timerfd_settime64 times tkill 
 uname unlink unlinkat uretprobe utime utimensat utimensat_time64 utimes vfork vmsplice wait4 waitid waitpid write
 writev
 """
-FAMILIES = (13, 14, 15, 16, 17, 18, 21, 22, 24, *range(26, 34), 35, 36, 39, *range(41, 46))
-"""Address families of socket(2), from AF_DECnet (12) on; those before it are all allowed."""
+FAMILIES = frozenset(range(46)) - {12, 19, 20, 23, 25, 34, 37, 38, 40}
+"""The address families of socket(2) that are allowed."""
 PERSONALITIES = (0x0, 0x8, 0x20000, 0x20008, 0xFFFFFFFF)
 WITH_CAPABILITY: Mapping[str, str] = {
     "CAP_BPF": "bpf",
@@ -89,15 +91,16 @@ NAMESPACES = 0x7E020000
 _S390 = ["s390", "s390x"]
 
 
-def profile() -> Json:
-    """The whole, in the form that Docker has for profiles (see `seccomp.convert`)."""
+def profile(*, x32: bool = True) -> Json:
+    """The whole, in the form that Docker has for profiles (see `seccomp.convert`). Without `x32` a call of that ABI
+    ends who makes it, and the profile is compiled in two thirds of the time."""
     return {
         "defaultAction": "SCMP_ACT_ERRNO",
         "defaultErrnoRet": 1,
         "archMap": [
             {
                 "architecture": f"SCMP_ARCH_{name}",
-                "subArchitectures": [f"SCMP_ARCH_{other}" for other in others],
+                "subArchitectures": [f"SCMP_ARCH_{other}" for other in others if x32 or other != "X32"],
             }
             for name, others in SUB_ARCHITECTURES.items()
         ],
@@ -108,9 +111,8 @@ def profile() -> Json:
 def _rules() -> Iterator[Json]:
     yield _allow(ALLOWED)
     yield _allow("process_vm_readv process_vm_writev ptrace", includes={"minKernel": "4.8"})
-    yield _allow("socket", args=[_argument("LT", FAMILIES[0] - 1)])
-    for family in FAMILIES:
-        yield _allow("socket", args=[_argument("EQ", family)])
+    for mask, value in _patterns(FAMILIES):
+        yield _allow("socket", args=[{**_argument("MASKED_EQ", mask), "valueTwo": value}])
     for personality in PERSONALITIES:
         yield _allow("personality", args=[_argument("EQ", personality)])
     for machines, names in ON_MACHINE.items():
@@ -123,6 +125,20 @@ def _rules() -> Iterator[Json]:
     yield _allow("clone", args=[{**flags, "index": 1}], includes={"arches": _S390}, excludes=unprivileged)
     # "There is no such call": then C libraries use clone, whose flags can be seen.
     yield {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": 38, "excludes": unprivileged}
+
+
+def _patterns(numbers: frozenset[int]) -> Iterator[tuple[int, int]]:
+    """Few pairs of a mask and a value that match exactly these C ints below 64. The runtime compiles the profile for
+    each start, exec and health check, and with a rule for every family libseccomp takes half as long again."""
+    matched: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
+    for free, number in product(range(64), repeat=2):
+        matched[0xFFFFFFFF & ~free, number & ~free].add(number)
+    exact = [pattern for pattern, found in matched.items() if found <= numbers]
+    left = set(numbers)
+    while left:
+        best = max(exact, key=lambda pattern: len(matched[pattern] & left))
+        left.difference_update(matched[best])
+        yield best
 
 
 def _allow(names: str, **conditions: object) -> Json:

@@ -3,6 +3,7 @@ so that `oci_spec` stays pure."""
 
 from __future__ import annotations
 
+import ctypes
 import json
 import os
 import resource
@@ -56,7 +57,16 @@ def seccomp_machine() -> seccomp.Machine:
     """The architecture and kernel version that seccomp profiles have conditions on."""
     name = os.uname()
     numbers = name.release.split("-")[0].split(".")
-    return seccomp.Machine(name.machine, (int(numbers[0]), int(numbers[1])))
+    return seccomp.Machine(
+        name.machine, (int(numbers[0]), int(numbers[1])), name.machine == "x86_64" and _runs_x32()
+    )
+
+
+def _runs_x32() -> bool:
+    """Tried with that ABI's getpid(2); but not under a filter, which may end the agent for it."""
+    if "Seccomp:\t0" not in Path("/proc/self/status").read_text():
+        return True
+    return ctypes.CDLL(None).syscall(ctypes.c_long(0x40000000 | 39)) > 0
 
 
 def program(name: str, package: str, why: str) -> str:

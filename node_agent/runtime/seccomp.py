@@ -42,6 +42,8 @@ class Machine:
     machine: str
     """As `uname -m` says."""
     kernel: tuple[int, int] = (4, 8)
+    x32: bool = True
+    """False where the kernel is known to run no programs of the x32 ABI."""
 
 
 def convert(profile: Json, machine: Machine, capabilities: frozenset[str]) -> Json:
@@ -160,7 +162,7 @@ class Profiles:
         key = (content, capabilities)
         text = self._texts.get(key)
         if text is None:
-            profile = self._parse(content) if content else default_seccomp.profile()
+            profile = self._parse(content) if content else default_seccomp.profile(x32=self.machine.x32)
             if len(self._texts) >= 64:
                 self._texts.clear()
             text = self._texts[key] = json.dumps(

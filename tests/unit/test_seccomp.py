@@ -85,12 +85,11 @@ def default(machine: Machine, *more: str) -> dict[str, Any]:
 def allows(profile: dict[str, Any], call: str, value: int = 0) -> bool:
     """Whether a call with this first argument goes through."""
     compare = {
-        "SCMP_CMP_EQ": lambda wanted: value == wanted,
-        "SCMP_CMP_LT": lambda wanted: value < wanted,
-        "SCMP_CMP_MASKED_EQ": lambda mask: value & mask == 0,
+        "SCMP_CMP_EQ": lambda arg: value == arg["value"],
+        "SCMP_CMP_MASKED_EQ": lambda arg: value & arg["value"] == arg["valueTwo"],
     }
     rules = (r for r in profile["syscalls"] if call in r["names"] and r["action"] == "SCMP_ACT_ALLOW")
-    return any(all(compare[a["op"]](a["value"]) for a in rule.get("args", ())) for rule in rules)
+    return any(all(compare[a["op"]](a) for a in rule.get("args", ())) for rule in rules)
 
 
 @pytest.mark.parametrize("call", ["read", "execve", "openat", "chroot", "ptrace", "arch_prctl"])
@@ -119,6 +118,19 @@ def test_sockets_of_families_that_containers_need() -> None:
         for n in ("UNIX", "INET", "INET6", "NETLINK", "PACKET")
     )
     assert not any(allows(made, "socket", getattr(socket, f"AF_{n}")) for n in ("VSOCK", "ALG"))
+
+
+def test_a_dozen_rules_allow_exactly_dockers_families():
+    made = default(X86)
+    tried = [*range(300), *(1 << bit | socket.AF_INET for bit in range(6, 32))]
+    allowed = [*range(12), *range(13, 19), 21, 22, 24, *range(26, 34), 35, 36, 39, *range(41, 46)]
+    assert [family for family in tried if allows(made, "socket", family)] == allowed
+    assert sum(rule["names"] == ["socket"] for rule in made["syscalls"]) <= 12
+
+
+def test_no_rules_for_an_abi_that_the_kernel_does_not_run():
+    assert "SCMP_ARCH_X32" in default(X86)["architectures"]
+    assert default(Machine("x86_64", x32=False))["architectures"] == ["SCMP_ARCH_X86_64", "SCMP_ARCH_X86"]
 
 
 def test_new_processes_without_new_namespaces() -> None:
