@@ -8,7 +8,7 @@ from typing import Any
 
 from engine_api.containers.view import Container, labels
 from pyswarm.api import EventMessage
-from pyswarm.errors import Invalid
+from pyswarm.filters import Filters, by_key, met
 from pyswarm.labels import carries
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
 from pyswarm.specs import Mount
@@ -231,27 +231,18 @@ def message(
     }
 
 
-def checked(filters: Iterable[tuple[str, str]]) -> Mapping[str, list[str]]:
-    """The filters by key. Raises Invalid for one that docker does not have."""
-    found: dict[str, list[str]] = {}
-    for key, value in filters:
-        if key not in FILTERS:
-            raise Invalid(f"invalid filter '{key}': one of {', '.join(FILTERS)}")
-        found.setdefault(key, []).append(value)
-    return found
+def checked(filters: Iterable[tuple[str, str]]) -> Filters:
+    """Raises Invalid for one that docker does not have."""
+    return by_key(filters, FILTERS)
 
 
-def passes(message: Message, filters: Mapping[str, list[str]]) -> bool:
-    """Whether a message has, for every key, one of the values; of labels all."""
-    return all(
-        all(_label(message, value) for value in values)
-        if key == "label"
-        else any(_matches(message, key, value) for value in values)
-        for key, values in filters.items()
-    )
+def passes(message: Message, filters: Filters) -> bool:
+    return met(filters, lambda key, value: _matches(message, key, value))
 
 
 def _matches(message: Message, key: str, value: str) -> bool:
+    if key == "label":
+        return carries(message["Actor"]["Attributes"], value)
     if key == "event":
         action = message["Action"]
         return value in (action, action.partition(":")[0])
@@ -263,7 +254,3 @@ def _matches(message: Message, key: str, value: str) -> bool:
         return value in (image, image.rpartition(":")[0])
     name = actor["Attributes"].get("name", "")
     return message["Type"] == key and (value == name or actor["ID"].startswith(value))
-
-
-def _label(message: Message, value: str) -> bool:
-    return carries(message["Actor"]["Attributes"], value)

@@ -39,8 +39,7 @@ async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bo
             with coming.result() as connection:
                 await _send_on(call, response, connection)
             await answer
-    if not response.prepared:
-        await response.prepare(call.request)
+    await response.prepare(call.request)
     await response.write_eof()
     return True
 
@@ -51,8 +50,7 @@ async def _send_on(call: Call, response: web.StreamResponse, connection: socket.
     if client is not None and client.family == socket.AF_UNIX:  # TCP's buffers grow by themselves
         client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
     while data := await loop.sock_recv(connection, CHUNK):
-        if not response.prepared:
-            await response.prepare(call.request)
+        await response.prepare(call.request)
         await response.write(data)
 
 

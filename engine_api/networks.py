@@ -15,6 +15,7 @@ from engine_api.containers.host_config import DEFAULT_NETWORK
 from engine_api.containers.view import Container, containers, endpoints
 from engine_api.structs.fields import as_object
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.filters import by_key, met
 from pyswarm.names import part_of
 from pyswarm.objects import Network
 from pyswarm.pruning import chosen
@@ -54,12 +55,9 @@ def _seen(network: Network, scope: str = "local") -> Network:
 def _fits(own: Network, filters: Pairs) -> bool:
     """Whether one that has no labels passes."""
     facts = {"driver": own.spec.driver.name, "scope": own.spec.scope, "type": "builtin"}
-    wanted: dict[str, list[str]] = {}
-    for key, value in filters:
-        wanted.setdefault(key, []).append(value)
-    return all(
-        any(part_of(value, own.id) for value in values) if key in ("id", "name") else facts.get(key) in values
-        for key, values in wanted.items()
+    return met(
+        by_key(filters),
+        lambda key, value: part_of(value, own.id) if key in ("id", "name") else facts.get(key) == value,
     )
 
 

@@ -23,16 +23,12 @@ _CODE = re.compile(r"returned a non-zero code: (\d+)")
 """What a failed step of a build ended with."""
 
 
-def _as_it_is(text: str) -> str:
-    return text
-
-
 async def told(
     call: Call,
     work: Callable[[Say], Awaitable[Any]],
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
-    worded: Callable[[str], str] = _as_it_is,
+    worded: Callable[[str], str] = str,
     *,
     begun: bool = False,
 ) -> web.StreamResponse:
@@ -59,7 +55,7 @@ async def lines(
 async def stream(
     call: Call,
     entries: AsyncGenerator[Line],
-    worded: Callable[[str], str] = _as_it_is,
+    worded: Callable[[str], str] = str,
     *,
     begun: bool = False,
 ) -> web.StreamResponse:
@@ -70,8 +66,7 @@ async def stream(
         await response.prepare(call.request)
 
     async def write(entry: Line) -> None:
-        if not response.prepared:
-            await response.prepare(call.request)
+        await response.prepare(call.request)
         await response.write(json.dumps(entry, separators=(",", ":")).encode() + b"\r\n")
 
     async with aclosing(entries) as found:
@@ -85,16 +80,14 @@ async def stream(
             code = _CODE.search(text)
             detail = {"code": int(code[1]), "message": text} if code is not None else {"message": text}
             await write({"errorDetail": detail, "error": text})
-    if not response.prepared:
-        await response.prepare(call.request)
+    await response.prepare(call.request)
     await response.write_eof()
     return response
 
 
-async def body(call: Call) -> AsyncIterator[bytes]:
+def body(call: Call) -> AsyncIterator[bytes]:
     """The request's body in pieces."""
-    async for piece in filled(call.request.content, CHUNK):
-        yield piece
+    return filled(call.request.content, CHUNK)
 
 
 async def sent(
@@ -104,8 +97,7 @@ async def sent(
     other."""
     async with aclosing(pieces(call.client, asked, node=node)) as data:
         async for piece in data:
-            if not response.prepared:
-                await response.prepare(call.request)
+            await response.prepare(call.request)
             await response.write(piece)
     await response.write_eof()
     return response

@@ -14,7 +14,7 @@ from engine_api import structs
 from engine_api.call import Call, Route, answer, refusal
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, lines, stream, told
-from pyswarm import human, nodes
+from pyswarm import human, nodes, references
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.node_commands import (
     CheckLogin,
@@ -41,11 +41,11 @@ def tagged(name: str, tag: str = "") -> str:
     if tag and ("@" not in name or tag.startswith("sha256:")):
         name = re.sub(r"(:[\w.-]+)?(@.*)?\Z", "", name)
         return f"{name}@{tag}" if tag.startswith("sha256:") else f"{name}:{tag}"
-    return name if _is_tagged(name) else f"{name}:latest"
+    return references.tagged(name)
 
 
 def _is_tagged(name: str) -> bool:
-    return "@" in name or ":" in name.rpartition("/")[2]
+    return references.tagged(name) == name
 
 
 # ------------------------------------------------------------------------------------------- progress
@@ -220,11 +220,7 @@ def _pushed(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
 
 
 async def _streamed(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
-    return await stream(call, found, _in_dockers_words)
-
-
-def _in_dockers_words(text: str) -> str:
-    return text.replace("`pyswarm login", "`docker login")
+    return await stream(call, found, lambda text: text.replace("`pyswarm login", "`docker login"))
 
 
 # ------------------------------------------------------------------------------------------- look, log in

@@ -16,6 +16,7 @@ from pyswarm import nodes, volumes
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.filters import by_key, met
 from pyswarm.labels import ANONYMOUS, carries
 from pyswarm.names import part_of
 from pyswarm.node_commands import ListVolumes
@@ -68,9 +69,7 @@ def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool
             "dangling": used != (value.lower() in ("true", "1")),
         }.get(key, False)
 
-    return all(
-        (all if key == "label" else any)(holds(*each) for each in pairs if each[0] == key) for key, _ in pairs
-    )
+    return met(by_key(pairs), holds)
 
 
 async def inspect(call: Call) -> web.Response:

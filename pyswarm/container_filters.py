@@ -13,11 +13,12 @@ from typing import TypeVar
 
 from pyswarm.container_state import STATES, State, health, state
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.filters import by_key, met
 from pyswarm.human import image
 from pyswarm.labels import carries, of_container
 from pyswarm.objects import Task
 from pyswarm.ports import among
-from pyswarm.references import familiar
+from pyswarm.references import familiar, tagged
 from pyswarm.specs import PortConfig
 
 Ports = Sequence[tuple[int, str]]
@@ -87,12 +88,10 @@ def meshed(task: Task) -> Sequence[PortConfig]:
 
 
 def _ancestor(found: Traits, value: str) -> bool:
-    named = value if ":" in value.rpartition("/")[2] or "@" in value else f"{value}:latest"
-    bare, id = image(found.image), value.removeprefix("sha256:")
-    whole = bare if ":" in bare.rpartition("/")[2] else f"{bare}:latest"
+    id = value.removeprefix("sha256:")
     return (
         value in (found.image, found.image.partition("@")[2])
-        or familiar(named) == familiar(whole)
+        or familiar(tagged(value)) == familiar(tagged(image(found.image)))
         or (len(id) >= 4 and found.image_id.startswith(id))
     )
 
@@ -139,10 +138,8 @@ _VALUES: Mapping[str, Sequence[str]] = {
 def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
     """Raise Invalid for a key that containers cannot be filtered by, and for a value that it cannot have. `more` are
     keys that somebody else answers."""
-    known = (*_MATCHERS, *PLACES, *more)
+    by_key(pairs, sorted({*_MATCHERS, *PLACES, *more}))
     for key, value in pairs:
-        if key not in known:
-            raise Invalid(f"invalid filter '{key}': one of {', '.join(sorted(set(known)))}")
         if key in _VALUES and value not in _VALUES[key]:
             raise Invalid(f"invalid filter '{key}={value}': choose one of {', '.join(_VALUES[key])}")
 
@@ -165,12 +162,7 @@ def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tu
 
 def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
     """Whether a container passes the filters, but for `PLACES`."""
-    return all(
-        (all if key == "label" else any)(
-            _MATCHERS[key](found, value) for other, value in pairs if other == key
-        )
-        for key in dict.fromkeys(key for key, _ in pairs if key in _MATCHERS)
-    )
+    return met(by_key(pairs), lambda key, value: key not in _MATCHERS or _MATCHERS[key](found, value))
 
 
 class Between:

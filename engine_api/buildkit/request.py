@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pyswarm.dockerfiles import bases, ignored
 from pyswarm.errors import Invalid
 from pyswarm.node_commands import BuildImage
-from pyswarm.references import registry_of
+from pyswarm.references import registry_of, tagged
 
 FRONTEND = "dockerfile.v0"
 UPLOADED = "http://buildkit-session"
@@ -31,7 +31,7 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
         )
     return BuildImage(
         context="-",
-        tags=tuple(_tagged(name) for name in exported.get("name", "").split(",") if name),
+        tags=tuple(tagged(name) for name in exported.get("name", "").split(",") if name),
         args=dict(_named(options, "build-arg:")),
         labels=dict(_named(options, "label:")),
         target=options.get("target", ""),
@@ -49,10 +49,6 @@ def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, 
 
 def _named(options: Mapping[str, str], prefix: str) -> Iterable[tuple[str, str]]:
     return ((name.removeprefix(prefix), value) for name, value in options.items() if name.startswith(prefix))
-
-
-def _tagged(name: str) -> str:
-    return name if ":" in name.rpartition("/")[2] else f"{name}:latest"
 
 
 def registries(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:

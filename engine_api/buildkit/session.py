@@ -19,7 +19,7 @@ import grpc
 import grpc.aio
 
 from engine_api.buildkit.pb import messages_pb2 as pb
-from pyswarm.concurrency import beside, end, first_result, until_first
+from pyswarm.concurrency import beside, first_result, until_first
 from pyswarm.errors import Invalid, Unavailable
 
 T = TypeVar("T")
@@ -114,16 +114,14 @@ class Session:
         call = self._channel.stream_stream(
             "/moby.filesync.v1.FileSync/DiffCopy", pb.Packet.SerializeToString, pb.Packet.FromString
         )(None, metadata=_metadata(directory, include, exclude))
-        transfer = _Transfer(call)
         try:
-            async with aclosing(transfer.entries()) as entries:
+            async with aclosing(_Transfer(call).entries()) as entries:
                 async for entry in entries:
                     yield entry
-            await transfer.finish()
         except grpc.aio.AioRpcError as error:
             raise Invalid(f"the client does not send its {directory}: {error.details()}") from None
         finally:
-            await transfer.close()
+            call.cancel()
 
 
 def _metadata(directory: str, include: Sequence[str], exclude: Sequence[str]) -> tuple[tuple[str, str], ...]:
@@ -142,16 +140,14 @@ class _Transfer:
         self._call = call
         self._listed: asyncio.Queue[tuple[int, pb.Stat] | None] = asyncio.Queue()
         self._data: dict[int, asyncio.Queue[bytes]] = {}
-        self._receiving = asyncio.create_task(self._receive())
 
-    async def finish(self) -> None:
-        """Everything is here: say so, and hear it."""
-        await self._call.write(pb.Packet(type=pb.Packet.FIN))
-        await self._receiving
-
-    async def close(self) -> None:
-        await end(self._receiving)
-        self._call.cancel()
+    async def entries(self) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
+        """When everything is here, it says so, and hears it."""
+        async with beside(self._receive()) as (receiving,), aclosing(self._entries(receiving)) as entries:
+            async for entry in entries:
+                yield entry
+            await self._call.write(pb.Packet(type=pb.Packet.FIN))
+            await receiving
 
     async def _receive(self) -> None:
         """Sort what comes, until the client has said that it is done."""
@@ -172,20 +168,22 @@ class _Transfer:
                 return
         raise Invalid("the client ended before it had sent all files")
 
-    async def _next(self, queue: asyncio.Queue[T]) -> T:
+    async def _next(self, queue: asyncio.Queue[T], receiving: asyncio.Future[None]) -> T:
         """The queue's next entry; raises what ended the transfer if none will come."""
         if not queue.empty():
             return queue.get_nowait()
         async with beside(queue.get()) as (waiting,):
-            await until_first(waiting, self._receiving)
+            await until_first(waiting, receiving)
             if not waiting.done():
-                self._receiving.result()
+                receiving.result()
                 raise Invalid("the client ended before it had sent all files")
             return waiting.result()
 
-    async def entries(self) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
+    async def _entries(
+        self, receiving: asyncio.Future[None]
+    ) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
         files: list[tuple[int, pb.Stat]] = []
-        while (listed := await self._next(self._listed)) is not None:
+        while (listed := await self._next(self._listed, receiving)) is not None:
             files.append(listed)
         asked = coming = 0
         for place, (number, found) in enumerate(files):
@@ -200,7 +198,7 @@ class _Transfer:
                 continue
             yield info, b""
             if _has_data(found):
-                while data := await self._next(self._data[number]):
+                while data := await self._next(self._data[number], receiving):
                     yield info, data
                 del self._data[number]
                 coming -= found.size

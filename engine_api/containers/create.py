@@ -21,6 +21,7 @@ from pyswarm.labels import ANONYMOUS
 from pyswarm.names import random_name
 from pyswarm.node_commands import InspectImage
 from pyswarm.objects import Cluster, Node, Service
+from pyswarm.references import tagged
 from pyswarm.specs import Driver, ServiceSpec
 
 
@@ -42,11 +43,8 @@ async def create(call: Call) -> web.Response:
     spec = _with_own_volumes(await _with_log_driver(call.client, spec))
     try:
         spec = await _joined(call.client, spec)
-    except NotFound as error:
-        raise Invalid(str(error)) from None  # at a 404 docker's client pulls the image
-    shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
-    spec = replace(spec, asked=asked.leftover(body, shown))
-    try:
+        shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
+        spec = replace(spec, asked=asked.leftover(body, shown))
         async with naming.taking(call.client, name):
             made = await call.client.create(spec, resolve_image="never")
     except NotFound as error:
@@ -59,8 +57,7 @@ async def _image(client: Client, name: str) -> Json:
     try:
         return await nodes.ask(client, InspectImage(name=name))
     except NotFound:
-        whole = name if ":" in name.rpartition("/")[2] or "@" in name else f"{name}:latest"
-        raise NotFound(f"No such image: {whole}") from None
+        raise NotFound(f"No such image: {tagged(name)}") from None
 
 
 def _check_platform(name: str, image: Json, wanted: str) -> None:

@@ -14,19 +14,24 @@ from typing import Any
 
 from engine_api.containers import refusals
 from engine_api.structs import healthcheck_json, mount_json, read_healthcheck, read_mount, read_ulimit
+from engine_api.structs.containers import HOST_SETTINGS
 from engine_api.structs.fields import (
     Json,
     as_bool,
     as_driver,
+    as_each,
     as_int,
     as_labels,
     as_list,
     as_object,
+    as_structs,
     as_text,
     as_texts,
+    read,
     read_extras,
     written,
 )
+from engine_api.structs.tasks import CGROUP_SETTINGS
 from pyswarm.errors import Invalid
 from pyswarm.mount_options import tmpfs
 from pyswarm.specs import (
@@ -52,42 +57,17 @@ from pyswarm.specs import (
 
 # Fields that are the same in both, but for their names: (attribute of the dataclass, name in HostConfig).
 _CONTAINER = (
-    ("annotations", "Annotations"),
+    *HOST_SETTINGS,
     ("cap_add", "CapAdd"),
     ("cap_drop", "CapDrop"),
-    ("cgroup_mode", "CgroupnsMode"),
-    ("cgroup_parent", "CgroupParent"),
-    ("device_cgroup_rules", "DeviceCgroupRules"),
     ("dns_nameservers", "Dns"),
     ("dns_options", "DnsOptions"),
     ("dns_search", "DnsSearch"),
-    ("group_add", "GroupAdd"),
     ("init", "Init"),
-    ("ipc_mode", "IpcMode"),
     ("isolation", "Isolation"),
-    ("links", "Links"),
-    ("oom_kill_disable", "OomKillDisable"),
     ("oom_score_adj", "OomScoreAdj"),
-    ("pids_mode", "PidMode"),
-    ("privileged", "Privileged"),
     ("read_only", "ReadonlyRootfs"),
-    ("shm_size", "ShmSize"),
-    ("storage_opt", "StorageOpt"),
     ("sysctls", "Sysctls"),
-    ("userns_mode", "UsernsMode"),
-    ("uts_mode", "UTSMode"),
-    ("volumes_from", "VolumesFrom"),
-)
-_RESOURCES = (
-    ("blkio_weight", "BlkioWeight"),
-    ("cpu_period", "CpuPeriod"),
-    ("cpu_quota", "CpuQuota"),
-    ("cpu_rt_period", "CpuRealtimePeriod"),
-    ("cpu_rt_runtime", "CpuRealtimeRuntime"),
-    ("cpu_shares", "CpuShares"),
-    ("cpuset_cpus", "CpusetCpus"),
-    ("cpuset_mems", "CpusetMems"),
-    ("memory_low", "MemoryReservation"),
 )
 _RATES = (
     ("blkio_weight_device", "BlkioWeightDevice", "Weight"),
@@ -96,6 +76,12 @@ _RATES = (
     ("blkio_read_iops", "BlkioDeviceReadIOps", "Rate"),
     ("blkio_write_iops", "BlkioDeviceWriteIOps", "Rate"),
 )
+_DEVICE = (
+    ("path_on_host", "PathOnHost"),
+    ("path_in_container", "PathInContainer"),
+    ("permissions", "CgroupPermissions"),
+)
+_REQUEST = (("driver", "Driver"), ("count", "Count"), ("device_ids", "DeviceIDs"), ("options", "Options"))
 _MASKED = frozenset(
     f"/proc/{name}"
     for name in (
@@ -170,21 +156,19 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
         network_mode="none" if as_bool(config.get("NetworkDisabled"), "NetworkDisabled") else network_mode,
         mounts=_mounts(host, (*as_object(config.get("Volumes"), "Volumes"), *(image.get("Volumes") or ()))),
         hosts=tuple(map(_host, as_texts(host.get("ExtraHosts"), "HostConfig.ExtraHosts"))),
-        ulimits=tuple(
-            read_ulimit(each, f"HostConfig.Ulimits[{index}]")
-            for index, each in enumerate(as_list(host.get("Ulimits"), "HostConfig.Ulimits"))
-        ),
+        ulimits=as_each(host.get("Ulimits"), "HostConfig.Ulimits", read_ulimit),
         devices=_devices(host),
-        device_requests=_device_requests(host),
+        device_requests=as_each(host.get("DeviceRequests"), "HostConfig.DeviceRequests", _device_request),
         no_new_privileges=no_new,
         security_opt=security,
     )
     spec = replace(spec, **read_extras(ContainerSpec, host, _CONTAINER, "HostConfig"))
-    endpoints = as_object(
-        as_object(config.get("NetworkingConfig"), "NetworkingConfig").get("EndpointsConfig"),
-        "EndpointsConfig",
-    )
-    return replace(spec, links=(*spec.links, *links_of(endpoints)))
+    return replace(spec, links=(*spec.links, *links_of(_endpoints(config))))
+
+
+def _endpoints(config: Json) -> Json:
+    networking = as_object(config.get("NetworkingConfig"), "NetworkingConfig")
+    return as_object(networking.get("EndpointsConfig"), "EndpointsConfig")
 
 
 def links_of(endpoints: Json) -> Sequence[str]:
@@ -235,38 +219,15 @@ def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
 
 
 def _devices(host: Json) -> tuple[DeviceMapping, ...]:
-    found: list[DeviceMapping] = []
-    for index, item in enumerate(as_list(host.get("Devices"), "HostConfig.Devices")):
-        where = f"HostConfig.Devices[{index}]"
-        body = as_object(item, where)
-        found.append(
-            DeviceMapping(
-                path_on_host=as_text(body.get("PathOnHost"), f"{where}.PathOnHost"),
-                path_in_container=as_text(body.get("PathInContainer"), f"{where}.PathInContainer"),
-                permissions=as_text(body.get("CgroupPermissions"), f"{where}.CgroupPermissions") or "rwm",
-            )
-        )
-    return tuple(found)
+    found = as_structs(DeviceMapping, _DEVICE, host.get("Devices"), "HostConfig.Devices")
+    return tuple(replace(each, permissions=each.permissions or "rwm") for each in found)
 
 
-def _device_requests(host: Json) -> tuple[DeviceRequest, ...]:
-    found: list[DeviceRequest] = []
-    for index, item in enumerate(as_list(host.get("DeviceRequests"), "HostConfig.DeviceRequests")):
-        where = f"HostConfig.DeviceRequests[{index}]"
-        body = as_object(item, where)
-        lists = as_list(body.get("Capabilities"), f"{where}.Capabilities")
-        found.append(
-            DeviceRequest(
-                driver=as_text(body.get("Driver"), f"{where}.Driver"),
-                count=as_int(body.get("Count"), f"{where}.Count"),
-                device_ids=as_texts(body.get("DeviceIDs"), f"{where}.DeviceIDs"),
-                capabilities=tuple(
-                    name for each in lists for name in as_texts(each, f"{where}.Capabilities")
-                ),
-                options=as_labels(body.get("Options"), f"{where}.Options"),
-            )
-        )
-    return tuple(found)
+def _device_request(value: object, where: str) -> DeviceRequest:
+    body = as_object(value, where)
+    lists = as_list(body.get("Capabilities"), f"{where}.Capabilities")
+    names = tuple(name for each in lists for name in as_texts(each, f"{where}.Capabilities"))
+    return DeviceRequest(**read(DeviceRequest, body, _REQUEST, where), capabilities=names)
 
 
 def _resources(host: Json) -> ResourceRequirements:
@@ -281,7 +242,7 @@ def _resources(host: Json) -> ResourceRequirements:
         swap=None if not swap else -1 if swap < 0 else max(0, swap - memory),
         swappiness=None if swappiness in (None, -1) else whole("MemorySwappiness"),
         **rates,
-        **read_extras(ResourceRequirements, host, _RESOURCES, "HostConfig"),
+        **read_extras(ResourceRequirements, host, CGROUP_SETTINGS, "HostConfig"),
     )
 
 
@@ -289,7 +250,7 @@ def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
     """With the limits and the restart policy that the body of `POST /containers/ID/update` names; what is empty there
     stays as it is. Raises Invalid."""
     present = host_config(spec, (), "")
-    known = {name for _, name in _RESOURCES} | {name for _, name, _ in _RATES}
+    known = {name for _, name in CGROUP_SETTINGS} | {name for _, name, _ in _RATES}
     known |= {"Memory", "MemorySwap", "MemorySwappiness", "NanoCpus", "PidsLimit"}
     unknown = sorted(
         name for name, value in changes.items() if value and name not in (*known, "RestartPolicy")
@@ -309,13 +270,9 @@ def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
 
 
 def _rates(host: Json, name: str, amount: str) -> tuple[BlkioDevice, ...]:
-    found: list[BlkioDevice] = []
-    for index, item in enumerate(as_list(host.get(name), f"HostConfig.{name}")):
-        where = f"HostConfig.{name}[{index}]"
-        body = as_object(item, where)
-        path = as_text(body.get("Path"), f"{where}.Path")
-        found.append(BlkioDevice(path=path, value=as_int(body.get(amount), f"{where}.{amount}")))
-    return tuple(found)
+    return as_structs(
+        BlkioDevice, (("path", "Path"), ("value", amount)), host.get(name), f"HostConfig.{name}"
+    )
 
 
 def _restart(value: object) -> RestartPolicy:
@@ -338,8 +295,7 @@ def _log_driver(value: object) -> Driver | None:
 def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
     """Binds, mounts, tmpfs, and volumes without a name at what is left of `volumes`."""
     found = [bind(text) for text in as_texts(host.get("Binds"), "HostConfig.Binds")]
-    place = "HostConfig.Mounts"
-    found += [read_mount(each, f"{place}[{i}]") for i, each in enumerate(as_list(host.get("Mounts"), place))]
+    found += as_each(host.get("Mounts"), "HostConfig.Mounts", read_mount)
     found += [_tmpfs(*each) for each in as_labels(host.get("Tmpfs"), "HostConfig.Tmpfs").items()]
     taken = {posixpath.normpath(each.target) for each in found}
     free = dict.fromkeys(path for path in map(posixpath.normpath, volumes) if path not in taken)
@@ -420,10 +376,7 @@ def _port(name: str, published: str, address: str) -> PortConfig:
 
 def _networks(config: Json, mode: str) -> tuple[NetworkAttachmentSpec, ...]:
     """The network of `--network`, and what the endpoints say of it and of others; () is the usual one."""
-    given = as_object(
-        as_object(config.get("NetworkingConfig"), "NetworkingConfig").get("EndpointsConfig"),
-        "EndpointsConfig",
-    )
+    given = _endpoints(config)
     first = [] if mode in _NO_NETWORK else [mode]
     names = [*first, *(name for name in given if name not in (mode, *_NO_NETWORK))]
     found = [endpoint(name, given.get(name)) for name in names]
@@ -502,16 +455,12 @@ def host_config(
         ]
         or None,
         "Devices": [
-            {
-                "PathOnHost": each.path_on_host,
-                "PathInContainer": each.path_in_container or each.path_on_host,
-                "CgroupPermissions": each.permissions,
-            }
+            written(each, _DEVICE) | {"PathInContainer": each.path_in_container or each.path_on_host}
             for each in container.devices
         ],
         "Ulimits": [{"Name": each.name, "Hard": each.hard, "Soft": each.soft} for each in container.ulimits],
         "Runtime": spec.runtime or "runc",
-        **written(resources, _RESOURCES),
+        **written(resources, CGROUP_SETTINGS),
         **{
             name: [{"Path": each.path, amount: each.value} for each in getattr(resources, attribute)] or None
             for attribute, name, amount in _RATES

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from aiohttp import web
 
@@ -213,14 +214,6 @@ async def restart(call: Call) -> web.Response:
     return done(204)
 
 
-async def pause(call: Call) -> web.Response:
-    return await _paused(call, True)
-
-
-async def unpause(call: Call) -> web.Response:
-    return await _paused(call, False)
-
-
 async def _paused(call: Call, paused: bool) -> web.Response:
     """Freeze the processes or let them go on, whoever's container it is."""
     container = await find(call.client, call.part("id"))
@@ -356,8 +349,8 @@ async def update(call: Call) -> web.Response:
 ROUTES = (
     Route("POST", "/containers/prune", prune),
     Route("POST", "/containers/{id}/kill", kill),
-    Route("POST", "/containers/{id}/pause", pause),
-    Route("POST", "/containers/{id}/unpause", unpause),
+    Route("POST", "/containers/{id}/pause", partial(_paused, paused=True)),
+    Route("POST", "/containers/{id}/unpause", partial(_paused, paused=False)),
     Route("POST", "/containers/{id}/rename", rename),
     Route("POST", "/containers/{id}/restart", restart),
     Route("POST", "/containers/{id}/start", start),

@@ -16,7 +16,7 @@ from engine_api.containers import asked, host_config
 from engine_api.structs.fields import Json
 from pyswarm import container_state, human, nodes
 from pyswarm.clock import rfc3339
-from pyswarm.container_filters import Traits
+from pyswarm.container_filters import Traits, meshed
 from pyswarm.container_state import State
 from pyswarm.labels import of_container
 from pyswarm.node_commands import ContainerReference
@@ -39,31 +39,27 @@ class Container:
     """The service that it is, if it was made by hand."""
 
     @property
+    def _record(self) -> Service | Task:
+        found = self.service or self.task
+        assert found is not None, "a container is a service or a task"
+        return found
+
+    @property
     def id(self) -> str:
-        if self.service is not None:
-            return self.service.id
-        assert self.task is not None, "a container is a service or a task"
-        return self.task.id
+        return self._record.id
 
     @property
     def name(self) -> str:
-        if self.service is not None:
-            return self.service.spec.name
-        assert self.task is not None, "a container is a service or a task"
-        return self.task.name
+        return own.name if isinstance(own := self._record, Task) else own.spec.name
 
     @property
     def spec(self) -> TaskSpec:
-        if self.service is not None:
-            return self.service.spec.task
-        assert self.task is not None, "a container is a service or a task"
-        return self.task.spec
+        return own.spec if isinstance(own := self._record, Task) else own.spec.task
 
     @property
     def created(self) -> float:
         """Unix time."""
-        source = self.service if self.service is not None else self.task
-        return source.meta.created_at if source is not None else 0.0
+        return self._record.meta.created_at
 
     @property
     def status(self) -> TaskStatus:
@@ -124,20 +120,15 @@ class Container:
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:
     """All containers, the newest first."""
     alone = {service.id: service for service in services if service.spec.standalone}
-    newest: dict[str, Task] = {}
+    runs: dict[str, list[Task]] = {id: [] for id in alone}
     found: list[Container] = []
     for task in tasks:
         if task.service_id in alone:
-            newest[task.service_id] = newer(newest.get(task.service_id), task)
+            runs[task.service_id].append(task)
         elif task.status.container_id and not task.layer:  # else its container was removed
             found.append(Container(task=task))
-    found += [Container(task=newest.get(id), service=service) for id, service in alone.items()]
+    found += [Container(task=last_made(runs[id]), service=service) for id, service in alone.items()]
     return sorted(found, key=lambda each: (-each.created, each.id))
-
-
-def newer(one: Task | None, other: Task) -> Task:
-    """The one of the two that was made later."""
-    return last_made((one or other, other)) or other
 
 
 def labels(container: Container) -> dict[str, str]:
@@ -221,12 +212,8 @@ def ports(container: Container) -> list[dict[str, Any]]:
         for port in published
     ]
     task = container.task
-    meshed = task.endpoint.ports if task is not None and container.service is None else ()
-    found += [
-        {"PrivatePort": port.target_port, "Type": port.protocol}
-        for port in meshed
-        if port.publish_mode == "ingress"
-    ]
+    if task is not None and container.service is None:
+        found += [{"PrivatePort": port.target_port, "Type": port.protocol} for port in meshed(task)]
     return found
 
 

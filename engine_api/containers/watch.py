@@ -13,6 +13,7 @@ from pyswarm.api import EventMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
+from pyswarm.tasks import last_made
 
 PATIENCE = 10.0
 """Most seconds that the managers have to learn what a node has done."""
@@ -54,7 +55,7 @@ async def end(client: Client, container: Container) -> TaskStatus:
 
 def follows(task: Task, former: Task | None) -> bool:
     """Whether the task was made after another one of its service."""
-    return former is None or (former.meta.created_at, former.id) < (task.meta.created_at, task.id)
+    return former is None or last_made((former, task)) is not former
 
 
 async def seen(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) -> None:

@@ -11,6 +11,9 @@ writes a service; so `service_spec` takes the spec that is being updated and kee
 Reference: https://docs.docker.com/reference/api/engine/version/v1.50/
 """
 
+# The imports are for type checkers; programs get the same names from `__getattr__`.
+# ruff: noqa: F401
+# pyright: reportUnusedImport=false, reportUnsupportedDunderAll=false
 from __future__ import annotations
 
 import importlib
@@ -83,6 +86,7 @@ _MODULES = {
     "tasks": ("task_spec",),
 }
 _RENAMED = {"select_images": "select"}
+__all__ = [name for names in _MODULES.values() for name in names]
 
 
 def __getattr__(name: str) -> object:
@@ -93,48 +97,3 @@ def __getattr__(name: str) -> object:
             globals()[name] = found
             return found
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-
-
-__all__ = [
-    "HTTP_STATUS",
-    "VXLAN_OPTION",
-    "Login",
-    "NewRoot",
-    "ServiceCounts",
-    "cluster",
-    "cluster_spec",
-    "cluster_spec_json",
-    "config",
-    "config_spec",
-    "container_spec",
-    "count_tasks",
-    "counts_of",
-    "healthcheck_json",
-    "http_status",
-    "image",
-    "info",
-    "login",
-    "mount_json",
-    "network",
-    "network_services",
-    "network_spec",
-    "new_cluster_spec",
-    "new_root",
-    "node",
-    "node_spec",
-    "node_spec_json",
-    "read_healthcheck",
-    "read_mount",
-    "read_ulimit",
-    "secret",
-    "secret_spec",
-    "select_images",
-    "service",
-    "service_spec",
-    "service_spec_json",
-    "task",
-    "task_spec",
-    "unlock_key",
-    "volume",
-    "volume_spec",
-]

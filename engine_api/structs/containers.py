@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Callable
 from dataclasses import replace
-from typing import Any, TypeVar
+from functools import partial
+from typing import Any
 
 from engine_api.structs.fields import (
     Json,
@@ -14,6 +14,7 @@ from engine_api.structs.fields import (
     as_choice,
     as_data,
     as_driver,
+    as_each,
     as_int,
     as_list,
     as_object,
@@ -38,8 +39,6 @@ from pyswarm.specs import (
     Mount,
     Ulimit,
 )
-
-T = TypeVar("T")
 
 _CONTAINER = (
     ("image", "Image"),
@@ -91,30 +90,34 @@ _TIMES = (
 _ULIMIT = (("name", "Name"), ("hard", "Hard"), ("soft", "Soft"))
 
 # What the Engine API has no field for: (attribute of the dataclass, name in JSON).
-_CONTAINER_EXTRA = (
-    ("pull_policy", "PullPolicy"),
-    ("domainname", "Domainname"),
-    ("privileged", "Privileged"),
-    ("devices", "Devices"),
-    ("device_cgroup_rules", "DeviceCgroupRules"),
-    ("device_requests", "DeviceRequests"),
-    ("shm_size", "ShmSize"),
-    ("pids_mode", "PidMode"),
-    ("ipc_mode", "IpcMode"),
-    ("uts_mode", "UTSMode"),
+HOST_SETTINGS = (
+    ("annotations", "Annotations"),
     ("cgroup_mode", "CgroupnsMode"),
     ("cgroup_parent", "CgroupParent"),
-    ("userns_mode", "UsernsMode"),
-    ("oom_kill_disable", "OomKillDisable"),
+    ("device_cgroup_rules", "DeviceCgroupRules"),
     ("group_add", "GroupAdd"),
+    ("ipc_mode", "IpcMode"),
+    ("links", "Links"),
+    ("oom_kill_disable", "OomKillDisable"),
+    ("pids_mode", "PidMode"),
+    ("privileged", "Privileged"),
+    ("shm_size", "ShmSize"),
     ("storage_opt", "StorageOpt"),
-    ("annotations", "Annotations"),
+    ("userns_mode", "UsernsMode"),
+    ("uts_mode", "UTSMode"),
+    ("volumes_from", "VolumesFrom"),
+)
+"""As in a container's HostConfig."""
+_CONTAINER_EXTRA = (
+    *HOST_SETTINGS,
+    ("pull_policy", "PullPolicy"),
+    ("domainname", "Domainname"),
+    ("devices", "Devices"),
+    ("device_requests", "DeviceRequests"),
     ("post_start", "PostStart"),
     ("pre_stop", "PreStop"),
     ("mac_address", "MacAddress"),
     ("network_mode", "NetworkMode"),
-    ("volumes_from", "VolumesFrom"),
-    ("links", "Links"),
     ("attach_first", "AttachFirst"),
     ("stdin_once", "StdinOnce"),
 )
@@ -204,7 +207,7 @@ def _reference(ref: FileReference, kind: str) -> Struct:
     )
 
 
-def _read_reference(value: object, kind: str, where: str) -> FileReference:
+def _read_reference(kind: str, value: object, where: str) -> FileReference:
     body = as_object(value, where)
     if body.get("Runtime") is not None:
         raise Invalid(f"{where}.Runtime is not supported: it is for Windows")
@@ -324,10 +327,6 @@ def read_container(value: object, base: ContainerSpec, where: str) -> ContainerS
     def texts(name: str) -> tuple[str, ...]:
         return as_texts(body.get(name), f"{where}.{name}")
 
-    def each(name: str, reader: Callable[[object, str], T]) -> tuple[T, ...]:
-        place = f"{where}.{name}"
-        return tuple(reader(item, f"{place}[{i}]") for i, item in enumerate(as_list(body.get(name), place)))
-
     return replace(
         base,
         **read(ContainerSpec, body, _CONTAINER, where),
@@ -335,23 +334,15 @@ def read_container(value: object, base: ContainerSpec, where: str) -> ContainerS
         args=texts("Args") or (base.args if base.args == () else None),
         no_new_privileges=no_new,
         security_opt=security + tuple(kept),
-        mounts=each("Mounts", read_mount),
+        mounts=as_each(body.get("Mounts"), f"{where}.Mounts", read_mount),
         stop_grace_period=None if grace is None else seconds(grace, f"{where}.StopGracePeriod"),
         healthcheck=read_healthcheck(body.get("Healthcheck"), f"{where}.Healthcheck"),
         **read(ContainerSpec, dns, _DNS, f"{where}.DNSConfig"),
-        secrets=each("Secrets", _read_secret_reference),
-        configs=each("Configs", _read_config_reference),
-        ulimits=each("Ulimits", read_ulimit),
+        secrets=as_each(body.get("Secrets"), f"{where}.Secrets", partial(_read_reference, "Secret")),
+        configs=as_each(body.get("Configs"), f"{where}.Configs", partial(_read_reference, "Config")),
+        ulimits=as_each(body.get("Ulimits"), f"{where}.Ulimits", read_ulimit),
         **extra,
     )
-
-
-def _read_secret_reference(value: object, where: str) -> FileReference:
-    return _read_reference(value, "Secret", where)
-
-
-def _read_config_reference(value: object, where: str) -> FileReference:
-    return _read_reference(value, "Config", where)
 
 
 def read_ulimit(value: object, where: str) -> Ulimit:

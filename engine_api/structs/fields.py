@@ -14,7 +14,7 @@ import functools
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Invalid
@@ -25,6 +25,7 @@ from pyswarm.specs import Driver
 
 # A JSON document: nothing narrower than Any describes what a client may send.
 Json = Mapping[str, Any]
+T = TypeVar("T")
 
 # ------------------------------------------------------------------------------------------- building blocks
 
@@ -73,7 +74,15 @@ def driver_json(driver: Driver | None, go_type: str = "*swarm.Driver") -> Struct
 
 
 _SECONDS = frozenset(
-    ("max_delay", "progress_deadline", "starting_deadline", "cooldown", "volumes_move_after")
+    (
+        "delay",
+        "window",
+        "max_delay",
+        "progress_deadline",
+        "starting_deadline",
+        "cooldown",
+        "volumes_move_after",
+    )
 )
 _SPELLING = {"path_on_host": "PathOnHost", "device_ids": "DeviceIDs", "cpu": "CPU"}
 
@@ -114,7 +123,7 @@ def _hints(cls: type[Any]) -> Mapping[str, Any]:
 
 def plain(name: str, value: object) -> Any:
     """A value of the domain as JSON, by the general rule: CamelCase names, tuples as lists."""
-    if isinstance(value, float) and name in _SECONDS:
+    if isinstance(value, (int, float)) and name in _SECONDS:
         return nanos(value)
     if isinstance(value, tuple):
         return [plain(name, each) for each in cast("tuple[object, ...]", value)]
@@ -137,17 +146,14 @@ def read_extras(cls: type[Any], body: Json, table: Table, where: str) -> dict[st
 
 
 def parse(hint: Any, name: str, value: Any, where: str) -> Any:
-    """`_plain` undone, guided by the field's type. Raises Invalid."""
+    """`plain` undone, guided by the field's type. Raises Invalid."""
     origin, args = typing.get_origin(hint), typing.get_args(hint)
     if origin in (types.UnionType, typing.Union):
         if value is None:
             return None
         return parse(next(arg for arg in args if arg is not type(None)), name, value, where)
     if origin is tuple:
-        return tuple(
-            parse(args[0], name, each, f"{where}[{index}]")
-            for index, each in enumerate(as_list(value, where))
-        )
+        return as_each(value, where, functools.partial(parse, args[0], name))
     if origin is not None and isinstance(origin, type) and issubclass(origin, Mapping):
         return as_labels(value, where)
     if dataclasses.is_dataclass(hint):
@@ -215,6 +221,16 @@ def as_list(value: object, where: str) -> Sequence[Any]:
     return cast("Sequence[Any]", value)
 
 
+def as_each(value: object, where: str, reader: Callable[[object, str], T]) -> tuple[T, ...]:
+    """A list, each of whose items is read with its own place."""
+    return tuple(reader(item, f"{where}[{index}]") for index, item in enumerate(as_list(value, where)))
+
+
+def as_structs(cls: type[T], table: Table, value: object, where: str) -> tuple[T, ...]:
+    """A list of objects that a table describes whole."""
+    return as_each(value, where, lambda item, place: cls(**read(cls, as_object(item, place), table, place)))
+
+
 _TYPE_NAMES: Mapping[type, str] = {
     bool: "a boolean",
     str: "a string",
@@ -260,7 +276,7 @@ def as_bool(value: object, where: str) -> bool:
 
 
 def as_texts(value: object, where: str) -> tuple[str, ...]:
-    return tuple(as_text(each, f"{where}[{index}]") for index, each in enumerate(as_list(value, where)))
+    return as_each(value, where, as_text)
 
 
 def as_labels(value: object, where: str) -> dict[str, str]:

@@ -7,8 +7,10 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.filters import by_key
 from pyswarm.labels import carries
 from pyswarm.moments import moment
+from pyswarm.references import tagged
 
 Image = Mapping[str, Any]
 FILTERS = ("before", "dangling", "label", "reference", "since", "until")
@@ -18,21 +20,17 @@ def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float
     """The images that pass docker's filters: of several labels all have to match, of other keys one value. With
     `reference` an image has the names alone that match. Raises Invalid for an unknown filter, NotFound for an
     image of `before` or `since` that is not among them."""
-    by_key: dict[str, list[str]] = {}
-    for key, value in pairs:
-        if key not in FILTERS:
-            raise Invalid(f"invalid filter {key!r}: one of {', '.join(FILTERS)}")
-        by_key.setdefault(key, []).append(value)
-    dangling = [_flag(value) for value in by_key.get("dangling", ())]
-    before = [_named(images, ref)["Created"] for ref in by_key.get("before", ())]
-    before += [moment(value, now) for value in by_key.get("until", ())]
-    since = [_named(images, ref)["Created"] for ref in by_key.get("since", ())]
-    patterns = by_key.get("reference", ())
+    filters = by_key(pairs, FILTERS)
+    dangling = [_flag(value) for value in filters.get("dangling", ())]
+    before = [_named(images, ref)["Created"] for ref in filters.get("before", ())]
+    before += [moment(value, now) for value in filters.get("until", ())]
+    since = [_named(images, ref)["Created"] for ref in filters.get("since", ())]
+    patterns = filters.get("reference", ())
     found = [
         _with_names(image, patterns) if patterns else image
         for image in images
         if all(each == (not image.get("RepoTags")) for each in dangling)
-        and all(carries(image.get("Labels") or {}, each) for each in by_key.get("label", ()))
+        and all(carries(image.get("Labels") or {}, each) for each in filters.get("label", ()))
         and all(image["Created"] < each for each in before)
         and all(image["Created"] > each for each in since)
     ]
@@ -46,10 +44,9 @@ def _flag(text: str) -> bool:
 
 
 def _named(images: Sequence[Image], ref: str) -> Image:
-    tagged = ref if ":" in ref.rpartition("/")[2] else f"{ref}:latest"
     for image in images:
         id = str(image["Id"]).removeprefix("sha256:")
-        if tagged in image["RepoTags"] or (len(ref) >= 4 and id.startswith(ref.removeprefix("sha256:"))):
+        if tagged(ref) in image["RepoTags"] or (len(ref) >= 4 and id.startswith(ref.removeprefix("sha256:"))):
             return image
     raise NotFound(f"No such image: {ref}")
 

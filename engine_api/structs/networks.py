@@ -8,8 +8,8 @@ from dataclasses import replace
 from engine_api.structs.fields import (
     as_bool,
     as_labels,
-    as_list,
     as_object,
+    as_structs,
     as_text,
     go_struct,
     moment,
@@ -123,11 +123,6 @@ def network_spec(body: object) -> NetworkSpec:
     refuse(spec, "", {"ConfigOnly": _NO_TEMPLATES})
     refuse(as_object(spec.get("ConfigFrom"), "ConfigFrom"), "ConfigFrom", {"Network": _NO_TEMPLATES})
     ipam = as_object(spec.get("IPAM"), "IPAM")
-    place = "IPAM.Config"
-    pools = (
-        read(IpamPool, as_object(item, f"{place}[{index}]"), _POOL, f"{place}[{index}]")
-        for index, item in enumerate(as_list(ipam.get("Config"), place))
-    )
     ipam_driver = as_text(ipam.get("Driver"), "IPAM.Driver")
     ipv4 = spec.get("EnableIPv4")
     return NetworkSpec(
@@ -145,5 +140,5 @@ def network_spec(body: object) -> NetworkSpec:
             name="" if ipam_driver == "default" else ipam_driver,
             options=as_labels(ipam.get("Options"), "IPAM.Options"),
         ),
-        ipam=tuple(IpamPool(**each) for each in pools),
+        ipam=as_structs(IpamPool, _POOL, ipam.get("Config"), "IPAM.Config"),
     )

@@ -5,14 +5,15 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, cast
 
 from engine_api.structs.fields import (
     Json,
     as_choice,
+    as_each,
     as_int,
     as_labels,
-    as_list,
     as_number,
     as_object,
     as_text,
@@ -159,7 +160,7 @@ def port_json(port: PortConfig) -> Struct:
     return go_struct("swarm.PortConfig", {}, written(port, (*_PORT, *_PORT_EXTRA)))
 
 
-def _read_port(value: object, base: Sequence[PortConfig], where: str) -> PortConfig:
+def _read_port(base: Sequence[PortConfig], value: object, where: str) -> PortConfig:
     body = as_object(value, where)
     port = PortConfig(**read(PortConfig, body, _PORT, where))
     for old in base:
@@ -176,13 +177,9 @@ def _endpoint_spec(spec: EndpointSpec) -> Struct:
 
 def _read_endpoint(value: object, base: EndpointSpec, where: str) -> EndpointSpec:
     body = as_object(value, where)
-    place = f"{where}.Ports"
-    ports = [
-        _read_port(item, base.ports, f"{place}[{index}]")
-        for index, item in enumerate(as_list(body.get("Ports"), place))
-    ]
+    ports = as_each(body.get("Ports"), f"{where}.Ports", partial(_read_port, base.ports))
     return EndpointSpec(
-        mode=as_choice(body.get("Mode"), f"{where}.Mode", ("vip", "dnsrr"), "vip"), ports=tuple(ports)
+        mode=as_choice(body.get("Mode"), f"{where}.Mode", ("vip", "dnsrr"), "vip"), ports=ports
     )
 
 
@@ -298,7 +295,7 @@ def _one_each(vips: Iterable[VirtualIP]) -> Iterable[VirtualIP]:
     return {vip.network_id: vip for vip in sorted(vips, key=lambda vip: ":" not in vip.addr)}.values()
 
 
-def _endpoint(endpoint: Endpoint | None, spec: EndpointSpec) -> Struct:
+def _endpoint(endpoint: Endpoint | None) -> Struct:
     if endpoint is None:
         return go_struct(
             "swarm.Endpoint", {"Spec": go_struct("swarm.EndpointSpec", {}, {"Mode": "", "Ports": []})}
@@ -307,7 +304,6 @@ def _endpoint(endpoint: Endpoint | None, spec: EndpointSpec) -> Struct:
         go_struct("swarm.EndpointVirtualIP", {}, {"NetworkID": vip.network_id, "Addr": vip.addr})
         for vip in _one_each(endpoint.virtual_ips)
     ]
-    del spec
     return go_struct(
         "swarm.Endpoint",
         {"Spec": _endpoint_spec(endpoint.spec)},
@@ -354,7 +350,7 @@ def service(obj: Service, *, defaults: bool = False, counts: ServiceCounts | Non
         "swarm.Service",
         {**head(obj.id, obj.meta), "Spec": service_spec_json(obj.spec, defaults=defaults)}
         | ({"PreviousSpec": service_spec_json(previous)} if previous else {})
-        | {"Endpoint": _endpoint(obj.endpoint, obj.spec.endpoint)},
+        | {"Endpoint": _endpoint(obj.endpoint)},
         {
             "PreviousSpec": None if previous is None else {},
             "UpdateStatus": _update_status(obj.update_status),

@@ -10,9 +10,9 @@ from engine_api.structs.fields import (
     Json,
     as_bool,
     as_driver,
+    as_each,
     as_int,
     as_labels,
-    as_list,
     as_object,
     as_text,
     as_texts,
@@ -35,6 +35,7 @@ from pyswarm.gotemplate import Struct
 from pyswarm.objects import (
     Cluster,
     Node,
+    NodeDescription,
 )
 from pyswarm.specs import (
     ClusterSpec,
@@ -122,13 +123,7 @@ def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Stru
 def info(found: InfoResponse, own: Node | None, state: str = "active", *, manager: bool = True) -> Struct:
     """`GET /info` of the manager that answers, as far as it has a meaning for a cluster; `own` is its node. Of a
     machine without a manager that answers, `state` says what it is: inactive, locked, or an active worker."""
-    description = own.description if own else None
-    spec = found.cluster.spec if found.cluster else None
-    shown: dict[str, Any] = {}
-    if found.cluster is not None and spec is not None:
-        whole = cluster(found.cluster)
-        names = ("ID", "Version", "CreatedAt", "UpdatedAt", "Spec", "TLSInfo", "RootRotationInProgress")
-        shown = {name: whole[name] for name in (*names, "DefaultAddrPool", "SubnetSize", "DataPathPort")}
+    description = own.description if own else NodeDescription()
     swarm = Struct(
         {
             "NodeID": found.node_id,
@@ -139,14 +134,13 @@ def info(found: InfoResponse, own: Node | None, state: str = "active", *, manage
             "RemoteManagers": [{"Addr": address} for address in found.manager_addresses],
             "Nodes": found.nodes,
             "Managers": found.managers,
-            "Cluster": Struct(shown),
+            "Cluster": Struct(cluster(found.cluster) if found.cluster else {}),
         }
     )
-    resources = description.resources if description else None
     return Struct(
         {
             "ID": found.node_id,
-            "Name": description.hostname if description else "",
+            "Name": description.hostname,
             "Containers": found.tasks,
             "ContainersRunning": found.tasks_running - found.tasks_paused,
             "ContainersPaused": found.tasks_paused,
@@ -155,21 +149,19 @@ def info(found: InfoResponse, own: Node | None, state: str = "active", *, manage
             "RaftVersion": found.raft_version,
             "IsLeader": found.is_leader,
             "Services": found.services,
-            "NCPU": (resources.nano_cpus // 1_000_000_000) if resources else 0,
-            "MemTotal": resources.memory if resources else 0,
+            "NCPU": description.resources.nano_cpus // 1_000_000_000,
+            "MemTotal": description.resources.memory,
             "OSType": "linux",
-            "OperatingSystem": description.os_name if description else "",
-            "Architecture": description.platform.architecture if description else "",
-            "KernelVersion": description.kernel if description else "",
+            "OperatingSystem": description.os_name,
+            "Architecture": description.platform.architecture,
+            "KernelVersion": description.kernel,
             "DockerRootDir": found.state_dir,
             "RunDir": found.run_dir,
             "Driver": "overlay",
             "LoggingDriver": "json-file",
-            "CgroupVersion": description.cgroup.partition("/")[0].removeprefix("v") if description else "",
-            "CgroupDriver": description.cgroup.partition("/")[2] if description else "",
-            "Labels": [f"{k}={v}" for k, v in sorted(description.engine_labels.items())]
-            if description
-            else [],
+            "CgroupVersion": description.cgroup.partition("/")[0].removeprefix("v"),
+            "CgroupDriver": description.cgroup.partition("/")[2],
+            "Labels": [f"{k}={v}" for k, v in sorted(description.engine_labels.items())],
             "Swarm": swarm,
         }
     )
@@ -187,8 +179,7 @@ def cluster_spec(body: object, base: ClusterSpec | None = None) -> ClusterSpec:
             raise Invalid(f"Raft.{name} cannot be changed: etcd keeps its own time")
     external = old.external_cas
     if spec.get("CAConfig") is not None:
-        cas = as_list(part("CAConfig", "ExternalCAs"), "CAConfig.ExternalCAs")
-        external = tuple(_read_external_ca(ca, f"CAConfig.ExternalCAs[{i}]") for i, ca in enumerate(cas))
+        external = as_each(part("CAConfig", "ExternalCAs"), "CAConfig.ExternalCAs", _read_external_ca)
     history = part("Orchestration", "TaskHistoryRetentionLimit")
     heartbeat = part("Dispatcher", "HeartbeatPeriod")
     expiry = part("CAConfig", "NodeCertExpiry")

@@ -8,11 +8,11 @@ from typing import Any
 
 from engine_api.structs.containers import CONTAINER_ORDER, container_spec, read_container
 from engine_api.structs.fields import (
-    as_choice,
     as_driver,
+    as_each,
     as_int,
-    as_list,
     as_object,
+    as_structs,
     as_text,
     as_texts,
     driver_json,
@@ -22,7 +22,6 @@ from engine_api.structs.fields import (
     read,
     read_extras,
     refuse,
-    seconds,
     written,
 )
 from pyswarm.errors import (
@@ -43,9 +42,7 @@ from pyswarm.specs import (
     attachments,
 )
 
-_RESOURCES_EXTRA = (
-    ("swap", "SwapBytes"),
-    ("swappiness", "MemorySwappiness"),
+CGROUP_SETTINGS = (
     ("cpu_shares", "CpuShares"),
     ("cpu_period", "CpuPeriod"),
     ("cpu_quota", "CpuQuota"),
@@ -54,12 +51,18 @@ _RESOURCES_EXTRA = (
     ("cpuset_cpus", "CpusetCpus"),
     ("cpuset_mems", "CpusetMems"),
     ("blkio_weight", "BlkioWeight"),
+    ("memory_low", "MemoryReservation"),
+)
+"""As in a container's HostConfig."""
+_RESOURCES_EXTRA = (
+    ("swap", "SwapBytes"),
+    ("swappiness", "MemorySwappiness"),
+    *CGROUP_SETTINGS,
     ("blkio_weight_device", "BlkioWeightDevice"),
     ("blkio_read_bps", "BlkioDeviceReadBps"),
     ("blkio_write_bps", "BlkioDeviceWriteBps"),
     ("blkio_read_iops", "BlkioDeviceReadIOps"),
     ("blkio_write_iops", "BlkioDeviceWriteIOps"),
-    ("memory_low", "MemoryReservation"),
 )
 
 
@@ -74,8 +77,12 @@ _ATTACHMENT_EXTRA = (
     ("interface_name", "InterfaceName"),
     ("link_local", "LinkLocalIPs"),
 )
-
-
+_RESTART = (
+    ("condition", "Condition"),
+    ("delay", "Delay"),
+    ("max_attempts", "MaxAttempts"),
+    ("window", "Window"),
+)
 _RESTART_EXTRA = (("max_delay", "MaxDelay"),)
 
 
@@ -86,39 +93,23 @@ _TASK_EXTRA = (("runtime", "OCIRuntime"),)
 
 
 def generic_json(resources: Sequence[GenericResource]) -> list[Struct]:
-    return [
-        go_struct(
-            "swarm.GenericResource",
-            {
-                "NamedResourceSpec": go_struct(
-                    "*swarm.NamedGenericResource", {}, {"Kind": item.kind, "Value": item.string_value}
-                )
-            }
-            if item.string_value
-            else {
-                "DiscreteResourceSpec": go_struct(
-                    "*swarm.DiscreteGenericResource", {}, {"Kind": item.kind, "Value": item.value}
-                )
-            },
-        )
-        for item in resources
-    ]
+    def one(item: GenericResource) -> Struct:
+        kind, value = ("Named", item.string_value) if item.string_value else ("Discrete", item.value)
+        inner = go_struct(f"*swarm.{kind}GenericResource", {}, {"Kind": item.kind, "Value": value})
+        return go_struct("swarm.GenericResource", {f"{kind}ResourceSpec": inner})
+
+    return [one(item) for item in resources]
 
 
-def _read_generic(value: object, where: str) -> tuple[GenericResource, ...]:
-    found: list[GenericResource] = []
-    for index, item in enumerate(as_list(value, where)):
-        body, place = as_object(item, f"{where}[{index}]"), f"{where}[{index}]"
-        named = as_object(body.get("NamedResourceSpec"), f"{place}.NamedResourceSpec")
-        count = as_object(body.get("DiscreteResourceSpec"), f"{place}.DiscreteResourceSpec")
-        found.append(
-            GenericResource(
-                kind=as_text((named or count).get("Kind"), f"{place}.Kind"),
-                string_value=as_text(named.get("Value"), f"{place}.Value"),
-                value=as_int(count.get("Value"), f"{place}.Value"),
-            )
-        )
-    return tuple(found)
+def _read_generic(value: object, where: str) -> GenericResource:
+    body = as_object(value, where)
+    named = as_object(body.get("NamedResourceSpec"), f"{where}.NamedResourceSpec")
+    count = as_object(body.get("DiscreteResourceSpec"), f"{where}.DiscreteResourceSpec")
+    return GenericResource(
+        kind=as_text((named or count).get("Kind"), f"{where}.Kind"),
+        string_value=as_text(named.get("Value"), f"{where}.Value"),
+        value=as_int(count.get("Value"), f"{where}.Value"),
+    )
 
 
 def amounts_json(amount: Resources, go_type: str, limits: bool) -> Struct:
@@ -131,7 +122,7 @@ def _read_amounts(value: object, where: str) -> Resources:
     return Resources(
         **read(Resources, body, _AMOUNTS, where),
         pids=as_int(body.get("Pids"), f"{where}.Pids"),
-        generic=_read_generic(body.get("GenericResources"), f"{where}.GenericResources"),
+        generic=as_each(body.get("GenericResources"), f"{where}.GenericResources", _read_generic),
     )
 
 
@@ -170,28 +161,17 @@ def _read_requirements(value: object, base: ResourceRequirements, where: str) ->
 def _restart(policy: RestartPolicy, defaults: bool, said: bool) -> Struct | None:
     if not (defaults or said) and policy == RestartPolicy():
         return None
-    delay = nanos(5.0 if policy.delay is None else policy.delay)
-    shown: dict[str, Any] = {"Condition": policy.condition}
-    if defaults or policy.delay is not None:
-        shown["Delay"] = delay
-    shown["MaxAttempts"] = policy.max_attempts
-    if policy.window is not None:
-        shown["Window"] = nanos(policy.window)
+    whole = replace(policy, delay=5.0) if defaults and policy.delay is None else policy
+    shown = {name: value for name, value in written(whole, _RESTART).items() if value is not None}
     struct = go_struct("*swarm.RestartPolicy", shown, written(policy, _RESTART_EXTRA))
     return keep_pointers(struct, {"MaxDelay": policy.max_delay})
 
 
 def _read_restart(value: object, base: RestartPolicy, where: str) -> RestartPolicy:
     body = as_object(value, where)
-    delay, window = body.get("Delay"), body.get("Window")
     return replace(
         base,
-        condition=as_choice(
-            body.get("Condition"), f"{where}.Condition", ("none", "on-failure", "any"), "any"
-        ),
-        delay=None if delay is None else seconds(delay, f"{where}.Delay"),
-        max_attempts=as_int(body.get("MaxAttempts"), f"{where}.MaxAttempts"),
-        window=None if window is None else seconds(window, f"{where}.Window"),
+        **read(RestartPolicy, body, _RESTART, where),
         **read_extras(RestartPolicy, body, _RESTART_EXTRA, where),
     )
 
@@ -223,57 +203,42 @@ def platform_json(platform: Platform) -> Struct:
     return go_struct("swarm.Platform", {}, written(platform, _PLATFORM))
 
 
+def _read_preference(value: object, where: str) -> SpreadPreference:
+    place = f"{where}.Spread"
+    descriptor = as_object(as_object(value, place).get("Spread"), place).get("SpreadDescriptor")
+    return SpreadPreference(spread_descriptor=as_text(descriptor, f"{place}.SpreadDescriptor"))
+
+
 def _read_placement(value: object, base: Placement, where: str) -> Placement:
     body = as_object(value, where)
-    preferences: list[SpreadPreference] = []
-    for index, item in enumerate(as_list(body.get("Preferences"), f"{where}.Preferences")):
-        place = f"{where}.Preferences[{index}].Spread"
-        spread = as_object(as_object(item, place).get("Spread"), place)
-        descriptor = as_text(spread.get("SpreadDescriptor"), f"{place}.SpreadDescriptor")
-        preferences.append(SpreadPreference(spread_descriptor=descriptor))
-    place = f"{where}.Platforms"
-    platforms = (
-        read(Platform, as_object(item, f"{place}[{index}]"), _PLATFORM, f"{place}[{index}]")
-        for index, item in enumerate(as_list(body.get("Platforms"), place))
-    )
     return replace(
         base,
         constraints=as_texts(body.get("Constraints"), f"{where}.Constraints"),
-        preferences=tuple(preferences),
+        preferences=as_each(body.get("Preferences"), f"{where}.Preferences", _read_preference),
         max_replicas=as_int(body.get("MaxReplicas"), f"{where}.MaxReplicas"),
-        platforms=tuple(Platform(**each) for each in platforms),
+        platforms=as_structs(Platform, _PLATFORM, body.get("Platforms"), f"{where}.Platforms"),
         **read_extras(Placement, body, _PLACEMENT_EXTRA, where),
     )
 
 
 def _attachment(wish: NetworkAttachmentSpec) -> Struct:
-    return go_struct(
-        "swarm.NetworkAttachmentConfig",
-        {},
-        {
-            **written(wish, (*_ATTACHMENT, *_ATTACHMENT_EXTRA)),
-        },
-    )
+    return go_struct("swarm.NetworkAttachmentConfig", {}, written(wish, (*_ATTACHMENT, *_ATTACHMENT_EXTRA)))
 
 
 def read_attachments(
     value: object, base: Sequence[NetworkAttachmentSpec], where: str
 ) -> tuple[NetworkAttachmentSpec, ...]:
     before = {wish.target: wish for wish in base}
-    found: list[NetworkAttachmentSpec] = []
-    for index, item in enumerate(as_list(value, where)):
-        body, place = as_object(item, f"{where}[{index}]"), f"{where}[{index}]"
+
+    def one(item: object, place: str) -> NetworkAttachmentSpec:
+        body = as_object(item, place)
         wish = read(NetworkAttachmentSpec, body, _ATTACHMENT, place)
         if not wish["target"]:
             raise Invalid(f"{place}.Target is missing: name the network")
-        found.append(
-            replace(
-                before.get(wish["target"], NetworkAttachmentSpec(**wish)),
-                **wish,
-                **read_extras(NetworkAttachmentSpec, body, _ATTACHMENT_EXTRA, place),
-            )
-        )
-    return tuple(found)
+        extra = read_extras(NetworkAttachmentSpec, body, _ATTACHMENT_EXTRA, place)
+        return replace(before.get(wish["target"], NetworkAttachmentSpec(**wish)), **wish, **extra)
+
+    return as_each(value, where, one)
 
 
 def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) -> Struct:

@@ -21,7 +21,7 @@ from node_agent.images.transfer import CHUNK
 from pyswarm import node_commands as ask
 from pyswarm.dockerfiles import PACKED
 from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.references import parse
+from pyswarm.references import tagged
 from pyswarm.unpacking import unpack
 
 DOWNLOAD_TIMEOUT = 60.0
@@ -109,8 +109,7 @@ class ImageCommands:
             digest, created = found
         else:
             digest, created = await self._images.resolve(reference, asked.auth), 0.0
-        bare = reference.partition("@")[0]
-        named = bare if parse(bare).tag and ":" in bare.rpartition("/")[2] else f"{bare}:latest"
+        named = tagged(reference.partition("@")[0])
         return {"pinned": f"{named}@{digest}", "digest": digest, "created": created}
 
     async def _describe(self, asked: ask.DescribeImage, exchange: Exchange) -> ask.Struct:

@@ -24,6 +24,7 @@ from pathlib import Path
 from node_agent.ports import ExecEvent, ExecInput
 from node_agent.runtime.processes import writable
 from pyswarm.api import FOLLOWED
+from pyswarm.concurrency import beside, first_result
 
 _CHUNK = 1 << 16
 _MOST_QUEUED = 32
@@ -56,7 +57,7 @@ class Exec:
         self._terminal = terminal
         self._loop = asyncio.get_running_loop()
         self._queue: deque[tuple[str, bytes]] = deque()
-        self._wake: asyncio.Future[None] | None = None
+        self._news = asyncio.Event()
         self._paused: dict[int, str] = {}
         self._open: dict[int, str] = {}
         self._input = -1
@@ -73,7 +74,6 @@ class Exec:
     def _spawn(self, stdin: bool, rows: int, cols: int) -> subprocess.Popen[bytes]:
         if self._terminal:
             return self._spawn_terminal(rows, cols)
-        readers: list[int] = []
         close: list[int] = []
         source: int = subprocess.DEVNULL
         if stdin:
@@ -83,7 +83,6 @@ class Exec:
         targets: list[int] = []
         for name in ("stdout", "stderr"):
             reader, writer = os.pipe()
-            readers.append(reader)
             targets.append(writer)
             close.append(writer)
             self._listen(reader, name)
@@ -136,7 +135,7 @@ class Exec:
                 self._pause()
         else:
             self._close_output(descriptor)
-        self._notify()
+        self._news.set()
 
     def _keep(self, name: str, data: bytes) -> None:
         self._queue.append((name, data))
@@ -168,7 +167,7 @@ class Exec:
             # The outer terminal's slave side died with the runtime; what it carried can still be read.
             for descriptor, name in list(self._open.items()):
                 self._drain(descriptor, name)
-        self._notify()
+        self._news.set()
 
     def _drain(self, descriptor: int, name: str) -> None:
         with suppress(OSError):
@@ -176,42 +175,35 @@ class Exec:
                 self._keep(name, data)
         self._close_output(descriptor)
 
-    def _notify(self) -> None:
-        if self._wake is not None and not self._wake.done():
-            self._wake.set_result(None)
+    async def _next(self) -> None:
+        self._news.clear()
+        await self._news.wait()
 
     # ------------------------------------------------------------------------------------ the consumer's side
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
         """Output as it comes, then the exit code. Closing it or cancelling its reader kills the command, unless
         it was detached: then the caller lets it `finish`."""
-        feeder = self._loop.create_task(self._feed(source))
         try:
-            while not self._detached:
-                while self._queue:
-                    name, data = self._queue.popleft()
-                    if self._paused and len(self._queue) < _MOST_QUEUED // 2:
-                        self._resume()
-                    yield ("stderr", data) if name == "stderr" else ("stdout", data)
-                if self._ended and not self._open:
-                    break
-                self._wake = self._loop.create_future()
-                await self._wake
-            while self._detached and not self._ended and not self._command.pidfile.exists():
-                self._wake = self._loop.create_future()
-                await asyncio.wait((self._wake,), timeout=_START_LOOK)
+            async with beside(self._feed(source)):
+                while not self._detached:
+                    while self._queue:
+                        name, data = self._queue.popleft()
+                        if self._paused and len(self._queue) < _MOST_QUEUED // 2:
+                            self._resume()
+                        yield ("stderr", data) if name == "stderr" else ("stdout", data)
+                    if self._ended and not self._open:
+                        break
+                    await self._next()
+            while self.goes_on and not self._command.pidfile.exists():
+                await first_result(self._next(), asyncio.sleep(_START_LOOK))
             if self._followed:
                 yield "stdout", b""  # it has begun
                 await self._end()
             yield "exit", str(self.code()).encode()
         finally:
-            feeder.cancel()
             if not self.goes_on:
                 self.kill()
-            await asyncio.wait((feeder,))
-            if not feeder.cancelled():
-                feeder.exception()  # its source's failure is the caller's own affair
-            if not self.goes_on:
                 self.close()
 
     @property
@@ -230,8 +222,7 @@ class Exec:
         while not (self._ended and not self._open):
             self._queue.clear()
             self._resume()
-            self._wake = self._loop.create_future()
-            await self._wake
+            await self._next()
 
     async def output(self, most: int, timeout: float) -> tuple[int, bytes]:
         """Collect the first `most` bytes of all output until the end; after `timeout` seconds the command
@@ -244,8 +235,7 @@ class Exec:
                         kept += self._queue.popleft()[1][: most - len(kept)]
                     self._resume()
                     if not (self._ended and not self._open):
-                        self._wake = self._loop.create_future()
-                        await self._wake
+                        await self._next()
             return self.code(), bytes(kept)
         except TimeoutError:
             said = f"Health check exceeded timeout ({timeout:g}s)".encode()
@@ -258,7 +248,7 @@ class Exec:
         async for kind, data in source:
             if kind == "detach":
                 self._detached, self._followed = True, data == FOLLOWED
-                self._notify()
+                self._news.set()
                 return
             if kind == "resize":
                 self._on_resize(data)
