@@ -373,6 +373,7 @@ class Agent:
                     for task in work:
                         task.cancel()
         finally:
+            await self._storage.copies.close()
             await self._network.stop(remove=False)
             self._runtime.close()
 

@@ -78,8 +78,8 @@ class Supervisor:
         self._dependencies = context.dependencies
         self._preparation = Preparation(context)
         self._lost = lost
-        self._dismantling = _done() if clean else None
-        """Removes container and namespace; done when they are gone."""
+        self._taken_down = clean
+        """Whether container and namespace are gone."""
         self._image = image
         self._launch: Launch | None = None
         self._changed = asyncio.Event()
@@ -88,7 +88,7 @@ class Supervisor:
         if not status.paused:
             self._moving.set()
         self.health = ContainerHealth(context.runtime, context.clock, task.id)
-        self._work: asyncio.Task[None] | None = None
+        self._work: asyncio.Future[None] | None = None
         """The step being taken, if it may be broken off by a wish to stop."""
         self.gone = asyncio.Event()
         """Set when its container has ended, and with it the network that it may have shared."""
@@ -172,15 +172,12 @@ class Supervisor:
 
     async def _breakable(self, work: Coroutine[Any, Any, None]) -> None:
         """Take a step that a wish to stop breaks off. A cancellation of the supervisor itself goes on."""
-        self._work = asyncio.create_task(work)
-        try:
-            await self._work
-        except asyncio.CancelledError:
-            current = asyncio.current_task()
-            if not self.stopping or (current is not None and current.cancelling()):
-                raise
-        finally:
-            self._work = None
+        async with beside(work) as (step,):
+            self._work = step
+            await until_first(step)
+        self._work = None
+        if not (step.cancelled() and self.stopping):
+            step.result()
 
     def _set(self, state: TaskState, **changes: Any) -> None:
         """Change the status, remember it, report it. The state never goes back. An end is reported by
@@ -527,12 +524,12 @@ class Supervisor:
         except PyswarmError as error:
             _log.warning("task %s: cannot send %s: %s", self.id, signal, error)
 
-    async def _take_down(self, task_id: str) -> None:
+    async def _take_down(self) -> None:
         """Remove container and namespace, and with them host ports and addresses: the task's successor may
         need them, so this comes before the end is reported."""
         await asyncio.gather(
-            self._insist("delete the container", lambda: self._runtime.delete(task_id)),
-            self._insist("drop the namespace", lambda: self._network.detach(task_id)),
+            self._insist("delete the container", lambda: self._runtime.delete(self.id)),
+            self._insist("drop the namespace", lambda: self._network.detach(self.id)),
         )
 
     async def _insist(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -557,9 +554,9 @@ class Supervisor:
     async def _clean(self) -> None:
         self.gone.set()
         self._not_restarted()
-        if self._dismantling is None:
-            self._dismantling = asyncio.ensure_future(self._take_down(self.id))
-        await asyncio.shield(self._dismantling)
+        if not self._taken_down:
+            await self._take_down()
+            self._taken_down = True
         if not self.reported:
             self.reported = True
             self._report(TaskStatusUpdate(task_id=self.id, status=self.status))
@@ -576,12 +573,6 @@ async def attempt(what: str, task_id: str, work: Coroutine[Any, Any, None]) -> N
         await work
     except Exception:  # whatever it is, it must not end the supervisor, and with it the agent
         _log.exception("task %s: cannot %s", task_id, what)
-
-
-def _done() -> asyncio.Future[None]:
-    future = asyncio.get_running_loop().create_future()
-    future.set_result(None)
-    return future
 
 
 def _exit_fields(exit_: Exit, now: float) -> Mapping[str, Any]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from pyswarm.clock import Clock, rfc3339
+from pyswarm.concurrency import Background, ending
 from pyswarm.objects import Task
 
 SIZE_TIME = 1.0
@@ -43,6 +44,11 @@ class VolumeCopies:
         self._sizes: dict[str, tuple[float, int]] = {}
         """When each was measured, and the bytes on the disk."""
         self._measuring: dict[str, asyncio.Task[None]] = {}
+        self._background = Background()
+
+    async def close(self) -> None:
+        """Measure no more."""
+        await self._background.end()
 
     def taken(self, names: Collection[str], task: Task) -> None:
         """The task may write to these volumes from now on: they are nobody's copy any more."""
@@ -102,7 +108,7 @@ class VolumeCopies:
         now = self._clock.monotonic()
         for name in names:
             if name not in self._measuring and self._sizes.get(name, (-SIZE_AGE, 0))[0] + SIZE_AGE <= now:
-                self._measuring[name] = asyncio.ensure_future(self._measure_one(name))
+                self._measuring[name] = self._background.start(self._measure_one(name), f"measure {name}")
         if waited := [work for name, work in self._measuring.items() if name in names]:
             await asyncio.wait(waited, timeout=SIZE_TIME)
 
@@ -120,7 +126,8 @@ class VolumeCopies:
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.DEVNULL,
             )
-            output, _ = await process.communicate()
+            async with ending(process):
+                output, _ = await process.communicate()
             if size := output.partition(b"\t")[0]:
                 self._sizes[name] = (self._clock.monotonic(), int(size))
         finally:

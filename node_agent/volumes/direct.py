@@ -26,7 +26,7 @@ from pathlib import Path
 from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
 from pyswarm import pki
 from pyswarm.clock import Clock
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import Background, beside, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 
 log = logging.getLogger(__name__)
@@ -71,7 +71,8 @@ class Direct:
         self._clock = clock
         self._threads = ThreadPoolExecutor(MOST, "volume")
         self._expected: dict[Coming, asyncio.Future[ssl.SSLSocket]] = {}
-        self._listening: asyncio.Task[None] | None = None
+        self._listening = Background()
+        """For as long as a pass is expected."""
         self._unreached: dict[str, float] = {}
         """When it was last tried in vain."""
 
@@ -80,9 +81,9 @@ class Direct:
     @asynccontextmanager
     async def expect(self, coming: Coming) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
         """The connection over which the pass comes, if it does."""
+        if not self._expected:
+            self._listening.start(self._listen(), "listen for volumes")
         arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
-        if self._listening is None:
-            self._listening = asyncio.create_task(self._listen())
         try:
             yield arrival
         finally:
@@ -91,8 +92,7 @@ class Direct:
             if not arrival.cancel():
                 arrival.result().close()
             if not self._expected:
-                self._listening.cancel()
-                self._listening = None
+                await self._listening.end()
 
     async def _listen(self) -> None:
         address, port = self._place()
@@ -222,7 +222,7 @@ async def _moving(
 ) -> AsyncGenerator[asyncio.Future[None]]:
     """A thread that has the connection, and closes it. When the block is left before it has ended the connection is
     cut, which ends it."""
-    moving = asyncio.ensure_future(_told(asyncio.get_running_loop().run_in_executor(threads, work)))
+    moving = asyncio.get_running_loop().run_in_executor(threads, _told, work)
     try:
         yield moving
     finally:
@@ -241,9 +241,9 @@ async def _unless_broken(moving: asyncio.Future[None], work: Awaitable[object]) 
         await doing
 
 
-async def _told(work: Awaitable[None]) -> None:
+def _told(work: Callable[[], None]) -> None:
     try:
-        await work
+        work()
     except (OSError, ValueError) as error:
         raise Unavailable(f"the connection between the nodes broke off: {error}") from None
 
