@@ -80,7 +80,8 @@ class Supervisor:
         self._lost = lost
         self._taken_down = clean
         """Whether container and namespace are gone."""
-        self._image = image
+        self.image = image
+        """What it runs; None before that is known."""
         self._launch: Launch | None = None
         self._changed = asyncio.Event()
         self._moving = asyncio.Event()
@@ -106,9 +107,10 @@ class Supervisor:
         return self.task.id
 
     @property
-    def image(self) -> ImageConfig | None:
-        """What it runs; None before that is known."""
-        return self._image
+    def grace(self) -> float:
+        """Seconds from the stop signal to SIGKILL, by its spec."""
+        said = self.task.spec.container.stop_grace_period
+        return DEFAULT_GRACE if said is None else said
 
     @property
     def stopping(self) -> bool:
@@ -198,7 +200,7 @@ class Supervisor:
         self._set(TaskState.PREPARING, message="preparing")
         task, variables = self._preparation.asked(self.task)
         image = await self._have_image(self._preparation.begun_on(task), task.spec.registry_auth)
-        self._image = image
+        self.image = image
         self.image_ids = (image.id,)
         self._health_policy()
         task = await self._preparation.with_image_mounts(task, self._use_image)
@@ -231,7 +233,6 @@ class Supervisor:
         return self._preparation.with_others(self._launch, self.task.spec.container)
 
     async def _make_ahead(self) -> None:
-        assert self._launch is not None
         try:
             async with self._slots:
                 self.container = "present"
@@ -274,7 +275,7 @@ class Supervisor:
         )
 
     def _readiness(self) -> opening.ReadinessProbe | None:
-        return opening.readiness(self.task, self._image.exposed_ports if self._image is not None else ())
+        return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
 
     async def _attached(self) -> None:
         """Wait for the client that the container is for."""
@@ -289,9 +290,9 @@ class Supervisor:
 
     def _health_policy(self) -> HealthPolicy | None:
         spec = self.task.spec.container.healthcheck
-        if self._image is None:
+        if self.image is None:
             return lifecycle.health_policy(spec, None)
-        return lifecycle.health_policy(spec, self._image.healthcheck, self._image.shell)
+        return lifecycle.health_policy(spec, self.image.healthcheck, self.image.shell)
 
     async def pause(self, paused: bool) -> None:
         """Freeze the container's processes, or let them go on. Its health is not asked for meanwhile, and a stop lets
@@ -359,18 +360,15 @@ class Supervisor:
             mark.touch(0o600)
         try:
             await self._thaw()
-            for number, hook in enumerate(self.task.spec.container.pre_stop):
-                if not waiter.done() and (error := await self.hook(hook, f"pre_stop[{number}]")):
-                    _log.warning("task %s: %s", self.id, error)
+            await self._pre_stop(waiter)
             await self._terminate(waiter, self._restart_how)
             self.container = "present"
             await self._runtime.delete(self.id)
             pid = await self._runtime.create(self._others_joined())
             await self._runtime.start(self.id)
             self.container = "started"
-            for number, hook in enumerate(self.task.spec.container.post_start):
-                if error := await self.hook(hook, f"post_start[{number}]"):
-                    raise Invalid(error)
+            if error := await self._post_start():
+                raise Invalid(error)
             now = self._clock.now()
             health = "" if self._health_policy() is None else "starting"
             self._set(
@@ -427,11 +425,8 @@ class Supervisor:
     async def _keep(self) -> str:
         """Bring a started container up (hooks, first health) and probe it as long as it runs. Returns why
         it has to be stopped; never returns for a container that is well."""
-        spec = self.task.spec.container
-        if self.status.state < TaskState.RUNNING:
-            for number, hook in enumerate(spec.post_start):
-                if error := await self.hook(hook, f"post_start[{number}]"):
-                    return error
+        if self.status.state < TaskState.RUNNING and (error := await self._post_start()):
+            return error
         policy = self._health_policy()
         if policy is None:
             if self.status.state < TaskState.RUNNING:
@@ -458,6 +453,19 @@ class Supervisor:
         """Run a lifecycle command in the container; returns what went wrong, "" for nothing."""
         return await hooks.run(self._runtime, self.id, hook, where, self._options.hook_timeout)
 
+    async def _post_start(self) -> str:
+        """Run these hooks until one fails; returns what went wrong, "" for nothing."""
+        for number, hook in enumerate(self.task.spec.container.post_start):
+            if error := await self.hook(hook, f"post_start[{number}]"):
+                return error
+        return ""
+
+    async def _pre_stop(self, waiter: asyncio.Future[Exit]) -> None:
+        """Run these hooks while the container lives; one that fails does not keep it from being stopped."""
+        for number, hook in enumerate(self.task.spec.container.pre_stop):
+            if not waiter.done() and (error := await self.hook(hook, f"pre_stop[{number}]")):
+                _log.warning("task %s: %s", self.id, error)
+
     # ------------------------------------------------------------------------------------ stop
 
     async def _stop(self) -> None:
@@ -467,9 +475,7 @@ class Supervisor:
             async with beside(self._runtime.wait(self.id)) as (waiter,):
                 await self._thaw()
                 await self._drain(waiter)
-                for number, hook in enumerate(self.task.spec.container.pre_stop):
-                    if not waiter.done() and (error := await self.hook(hook, f"pre_stop[{number}]")):
-                        _log.warning("task %s: %s", self.id, error)
+                await self._pre_stop(waiter)
                 exit_ = await self._terminate(waiter, self.how_to_stop)
         self.container = "ended" if self.container != "absent" else "absent"
         fields = _exit_fields(exit_, self._clock.now()) if exit_ else {}
@@ -504,11 +510,8 @@ class Supervisor:
     async def _terminate(self, waiter: asyncio.Future[Exit], how: Stopping = AS_IT_SAYS) -> Exit:
         """Stop signal, grace period, SIGKILL; the way it ended."""
         spec = self.task.spec.container
-        signal = (
-            how.signal or spec.stop_signal or (self._image.stop_signal if self._image else "") or "SIGTERM"
-        )
-        grace = DEFAULT_GRACE if spec.stop_grace_period is None else spec.stop_grace_period
-        grace = grace if how.grace is None else how.grace
+        signal = how.signal or spec.stop_signal or (self.image.stop_signal if self.image else "") or "SIGTERM"
+        grace = self.grace if how.grace is None else how.grace
         await self._signal(signal)
         done, _ = await asyncio.wait((waiter,), timeout=grace if grace >= 0 else None)
         while not done:
@@ -562,7 +565,7 @@ class Supervisor:
             self._report(TaskStatusUpdate(task_id=self.id, status=self.status))
         await attempt("release its storage", self.id, self._storage.release(self.id, keep_layer=False))
         self._launch = None
-        self._image = None
+        self.image = None
         if not self.task.layer:  # else its files are still there, and lie on the image's
             self.image_ids = ()
 

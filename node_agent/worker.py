@@ -20,7 +20,7 @@ from node_agent.container_health import Probe
 from node_agent.lifecycle import Stopping
 from node_agent.ports import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
 from node_agent.records import Records, Remembered
-from node_agent.supervisor import AS_IT_SAYS, DEFAULT_GRACE, Supervisor, attempt
+from node_agent.supervisor import AS_IT_SAYS, Supervisor, attempt
 from node_agent.task_context import Dependencies, NodeContext, WorkerOptions
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
@@ -183,8 +183,7 @@ class Worker:
         supervisor = self._supervisors[task_id]
         if supervisor.desired < TaskState.SHUTDOWN:
             _log.warning("stopping task %s: no manager was heard of for too long", task_id)
-            spec = supervisor.task.spec.container
-            own = DEFAULT_GRACE if spec.stop_grace_period is None else spec.stop_grace_period
+            own = supervisor.grace
             supervisor.how_to_stop = Stopping(grace=min(grace, own) if own >= 0 else grace)
             supervisor.desired = TaskState.SHUTDOWN
             self._notice(supervisor)
