@@ -10,53 +10,27 @@ import stat
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
-from node_agent.container_health import Probe
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Commit
 from node_agent.reach import Reach, Target
+from node_agent.runtime.oci import Conmon
+from node_agent.worker import Worker
 from pyswarm import node_commands
 from pyswarm.clock import rfc3339
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
 from pyswarm.message import own_fields
-from pyswarm.objects import ContainerStats, Task
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
 """docker's kinds of changes."""
 _OPAQUE = "trusted.overlay.opaque"
 
 
-class Runtime(Protocol):
-    """What is needed of the runtime."""
-
-    async def stats(self, task_id: str) -> ContainerStats: ...
-
-    def processes(self, task_id: str) -> Sequence[int]:
-        """Their ids on the machine."""
-        ...
-
-
-class Worker(Protocol):
-    """What is needed of the worker; each raises NotFound for a task that does not run here."""
-
-    async def pause(self, task_id: str, paused: bool) -> None: ...
-
-    async def limit(self, container: Task) -> None: ...
-
-    async def connected(self, container: str, networks: Collection[str]) -> None: ...
-
-    async def removal(self, owners: Collection[str]) -> None: ...
-
-    def probes(self, task_id: str) -> Sequence[Probe]: ...
-
-    def pid(self, task_id: str) -> int: ...
-
-
 class Containers:
     """The containers on this node."""
 
-    def __init__(self, reach: Reach, worker: Worker, runtime: Runtime, images: Images) -> None:
+    def __init__(self, reach: Reach, worker: Worker, runtime: Conmon, images: Images) -> None:
         self._reach = reach
         self._worker = worker
         self._runtime = runtime
@@ -87,7 +61,7 @@ class Containers:
 
     def health(self, task: str) -> Mapping[str, Any]:
         """docker's `FailingStreak` and `Log` of the checks so far."""
-        probes = self._worker.probes(task)
+        probes = self._worker.started(task).health.probes
         log = [
             {
                 "Start": rfc3339(each.began),
@@ -101,7 +75,7 @@ class Containers:
 
     async def top(self, task: str, arguments: str) -> Mapping[str, Any]:
         """The processes as the machine's `ps` shows them with these arguments: `titles` and `rows`."""
-        self._worker.pid(task)
+        self._worker.started(task)
         program = shutil.which("ps")
         if program is None:
             raise MissingProgram("ps", "procps", "it shows the processes")

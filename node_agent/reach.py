@@ -10,9 +10,10 @@ from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from node_agent.ports import BindMount, ImagePort, Paths, StoragePort
+from node_agent.worker import Worker
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.node_commands import FilesRequest
 from pyswarm.nodes import unpacked
@@ -60,20 +61,6 @@ def target(asked: FilesRequest[Any]) -> Target:
     return Target(task=asked.task)
 
 
-class Worker(Protocol):
-    """What is needed of the worker; each raises NotFound for a task that does not run here."""
-
-    def pid(self, task_id: str) -> int: ...
-
-    def image_id(self, task_id: str) -> str: ...
-
-    def layer(self, task_id: str) -> str: ...
-
-    def run_of(self, container: str) -> str:
-        """The task that runs in a container made by hand; "" if none does."""
-        ...
-
-
 class Reach:
     """The files of the containers on this node."""
 
@@ -96,13 +83,14 @@ class Reach:
                 yield place
 
     def _running(self, task: str) -> Place:
-        pid = self._worker.pid(task)
-        layer = self._paths.task_state(self._worker.layer(task))
+        supervisor = self._worker.started(task)
+        pid = supervisor.status.pid
+        layer = self._paths.task_state(supervisor.task.layer or task)
         return Place(
             root=Path(f"/proc/{pid}/root"),
             layered=layer / "merged",
             upper=layer / "upper",
-            image_id=self._worker.image_id(task),
+            image_id=next(iter(supervisor.image_ids), ""),
             mounted=mount_points(pid),
             task=task,
         )

@@ -16,7 +16,6 @@ from dataclasses import replace
 from typing import Any
 
 from node_agent import lifecycle
-from node_agent.container_health import Probe
 from node_agent.lifecycle import Stopping
 from node_agent.ports import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
 from node_agent.records import Records, Remembered
@@ -121,12 +120,12 @@ class Worker:
             and (supervisor.reported or not terminal(supervisor.status.state))
         ]
 
-    def pid(self, task_id: str) -> int:
-        """The first process of a task's container. Raises NotFound for a task that does not run here."""
+    def started(self, task_id: str) -> Supervisor:
+        """Of a task whose container has a process. Raises NotFound for a task that does not run here."""
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or supervisor.container != "started" or not supervisor.status.pid:
             raise NotFound(f"task {task_id} does not run on this node")
-        return supervisor.status.pid
+        return supervisor
 
     def outcomes(self, task_id: str) -> tuple[int, int]:
         """Health checks of a task here, and how many of them failed."""
@@ -175,8 +174,7 @@ class Worker:
 
     def say_how_to_stop(self, task_id: str, how: Stopping) -> None:
         """For when the managers tell a task to stop. Raises NotFound for one that does not run here."""
-        self.pid(task_id)
-        self._supervisors[task_id].how_to_stop = how
+        self.started(task_id).how_to_stop = how
 
     def end(self, task_id: str, grace: float) -> None:
         """Stop a task that the managers will want elsewhere; its process has so many seconds at most."""
@@ -202,34 +200,21 @@ class Worker:
     async def pause(self, task_id: str, paused: bool) -> None:
         """Freeze a task's processes or let them go on, see `Supervisor.pause`. Raises NotFound for a task that does not
         run here."""
-        self.pid(task_id)
-        await self._supervisors[task_id].pause(paused)
+        await self.started(task_id).pause(paused)
 
     async def thaw(self, task_id: str) -> None:
         """Let a task's processes go on that a former agent froze. Raises NotFound for a task that does not run here."""
-        self.pid(task_id)
-        await self._supervisors[task_id].thaw()
+        await self.started(task_id).thaw()
 
     async def hook(self, task_id: str, hook: Hook, where: str) -> str:
         """Run a command in a task's container, see `Supervisor.hook`. Raises NotFound for a task that does not run
         here."""
-        self.pid(task_id)
-        return await self._supervisors[task_id].hook(hook, where)
+        return await self.started(task_id).hook(hook, where)
 
     async def limit(self, container: Task) -> None:
         """Give a container made by hand the limits that its spec has now, if it runs. Raises Invalid."""
         if task := self.run_of(container.layer):
             await self._supervisors[task].limit(container.spec.resources)
-
-    def probes(self, task_id: str) -> Sequence[Probe]:
-        """The last checks of a task's health. Raises NotFound for a task that does not run here."""
-        self.pid(task_id)
-        return tuple(self._supervisors[task_id].health.probes)
-
-    def image_id(self, task_id: str) -> str:
-        """Of the image that a task's container was made from. Raises NotFound for a task that does not run here."""
-        self.pid(task_id)
-        return next(iter(self._supervisors[task_id].image_ids), "")
 
     async def shut_down(self) -> None:
         """Stop every container as its service says, since the machine goes down. Nothing new starts any more."""
@@ -239,11 +224,6 @@ class Worker:
             self._notice(supervisor)
         running = [each.walk for each in self._supervisors.values() if each.walk]
         await asyncio.gather(*running, return_exceptions=True)
-
-    def layer(self, task_id: str) -> str:
-        """Whose writable layer a task here has: its own, or that of the container which it is a run of."""
-        supervisor = self._supervisors.get(task_id)
-        return (supervisor.task.layer if supervisor is not None else "") or task_id
 
     def run_of(self, container: str) -> str:
         """The task that runs in a container made by hand; "" if none does."""

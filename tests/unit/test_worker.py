@@ -699,7 +699,7 @@ async def test_a_container_made_by_hand_follows_its_networks(bench: Bench) -> No
     async with bench.agent() as worker:
         await worker.apply(full(made))
         await bench.reaches("t1", S.RUNNING)
-        assert worker.run_of("c1") == "t1" and worker.layer("t1") == "c1"
+        assert worker.run_of("c1") == "t1" and worker.started("t1").task.layer == "c1"
         await worker.connected("c1", ["one"])
         waiting = asyncio.create_task(worker.connected("c1", ["one", "two"]))
         await worker.apply(delta(replace(made, networks=(one, two))))
