@@ -72,16 +72,10 @@ class Tables:
 
 def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
     """The table with the change: members by task id, services by name, as the managers sort them."""
-    members = _changed(
-        {member.task_id: member for member in table.members},
-        {member.task_id: member for member in change.members},
-        change.removed_members,
-    )
-    services = _changed(
-        {entry.service_id: entry for entry in table.services},
-        {entry.service_id: entry for entry in change.services},
-        change.removed_services,
-    )
+    members = {member.task_id: member for member in table.members}
+    update(members, {member.task_id: member for member in change.members}, change.removed_members)
+    services = {entry.service_id: entry for entry in table.services}
+    update(services, {entry.service_id: entry for entry in change.services}, change.removed_services)
     return replace(
         table,
         members=tuple(members[id] for id in sorted(members)),
@@ -91,11 +85,11 @@ def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
     )
 
 
-def _changed(known: dict[str, T], news: Mapping[str, T], removed: Iterable[str]) -> dict[str, T]:
+def update(known: dict[str, T], news: Mapping[str, T], removed: Iterable[str]) -> None:
+    """Apply a delta to what is known by id."""
     known.update(news)
     for id in removed:
         known.pop(id, None)
-    return known
 
 
 def changed_ingress(

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from node_agent.ports import ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
 from node_agent.records import Records
-from node_agent.tables import Tables
+from node_agent.tables import Tables, update
 from pyswarm.clock import Clock
-from pyswarm.objects import Config, Node, Secret, TaskStatusUpdate, Volume
+from pyswarm.objects import Assignments, Config, Node, Secret, TaskStatusUpdate, Volume
 
 if TYPE_CHECKING:
     from node_agent.supervisor import Supervisor
@@ -50,6 +50,26 @@ class Dependencies:
     configs: dict[str, Config] = field(default_factory=dict[str, Config])
     volumes: dict[str, Volume] = field(default_factory=dict[str, Volume])
     tables: Tables = field(default_factory=Tables)
+
+    def take(self, told: Assignments) -> None:
+        """A complete set replaces everything, a delta changes what it names."""
+        self.tables.take(told)
+        if told.complete:
+            for known in (self.secrets, self.configs, self.volumes):
+                known.clear()
+        update(self.secrets, {each.id: each for each in told.secrets}, told.removed_secrets)
+        update(self.configs, {each.id: each for each in told.configs}, told.removed_configs)
+        update(self.volumes, {each.id: each for each in told.volumes}, told.removed_volumes)
+
+    def whole(self) -> Assignments:
+        """As a complete set, without tasks."""
+        return Assignments(
+            secrets=tuple(self.secrets.values()),
+            configs=tuple(self.configs.values()),
+            volumes=tuple(self.volumes.values()),
+            networks=tuple(self.tables.networks.values()),
+            ingress=self.tables.ingress,
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -159,10 +159,8 @@ class Worker:
             gone |= set(self._supervisors) - {task.id for task in assignments.tasks}
         applied = await self._apply_network()
         await self._reconnect()
-        for supervisor in [
-            supervisor for supervisor in self._supervisors.values() if supervisor.walk is None
-        ]:
-            if not self._going_down:
+        for supervisor in self._supervisors.values():
+            if supervisor.walk is None and not self._going_down:
                 self._start(supervisor)
         for task_id in sorted(gone & set(self._supervisors)):
             self._unassign(self._supervisors[task_id])
@@ -269,21 +267,7 @@ class Worker:
             ) from None
 
     def _take_over(self, assignments: Assignments) -> None:
-        """Secrets, configs, volumes and tables: replaced by a complete set, changed by a delta."""
-        self._dependencies.tables.take(assignments)
-        if assignments.complete:
-            for table in (self._dependencies.secrets, self._dependencies.configs, self._dependencies.volumes):
-                table.clear()
-        self._dependencies.secrets.update({secret.id: secret for secret in assignments.secrets})
-        self._dependencies.configs.update({config.id: config for config in assignments.configs})
-        self._dependencies.volumes.update({volume.id: volume for volume in assignments.volumes})
-        for keys, store in (
-            (assignments.removed_secrets, self._dependencies.secrets),
-            (assignments.removed_configs, self._dependencies.configs),
-            (assignments.removed_volumes, self._dependencies.volumes),
-        ):
-            for key in keys:
-                store.pop(key, None)
+        self._dependencies.take(assignments)
         self._unsaved.set()
 
     def _assign(self, task: Task) -> None:
@@ -487,13 +471,5 @@ class Worker:
         while True:
             await self._unsaved.wait()
             self._unsaved.clear()
-            self._records.save_assignment(
-                Assignments(
-                    secrets=tuple(self._dependencies.secrets.values()),
-                    configs=tuple(self._dependencies.configs.values()),
-                    volumes=tuple(self._dependencies.volumes.values()),
-                    networks=tuple(self._dependencies.tables.networks.values()),
-                    ingress=self._dependencies.tables.ingress,
-                )
-            )
+            self._records.save_assignment(self._dependencies.whole())
             await asyncio.sleep(0.5)
