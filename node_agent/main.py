@@ -16,7 +16,7 @@ import shutil
 import signal
 import socket
 import sys
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import astuple, replace
 from pathlib import Path
 from typing import Any
@@ -449,16 +449,10 @@ async def lasting(part: Part) -> None:
         try:
             return await apart(part())
         except* OSError as group:
-            if not all(map(lacking, leaves(group))):
+            if not all(map(lacking, telemetry.leaves(group))):
                 raise
-            log.warning("the node lacks something: %s", next(leaves(group)))
+            log.warning("the node lacks something: %s", next(telemetry.leaves(group)))
         await asyncio.sleep(LACK_PAUSE)
-
-
-def leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]:
-    """The errors in a group, and in the groups in it."""
-    for error in group.exceptions:
-        yield from leaves(error) if isinstance(error, BaseExceptionGroup) else (error,)
 
 
 # ---------------------------------------------------------------------------------------------- the machine

@@ -45,6 +45,7 @@ from pyswarm.objects import (
     TaskStatusUpdate,
 )
 from pyswarm.rpc import TLS, Stub, channel
+from pyswarm.telemetry import leaves
 
 log = logging.getLogger(__name__)
 
@@ -101,9 +102,7 @@ class Outbox:
     async def batch(self) -> tuple[TaskStatusUpdate, ...]:
         """Wait until there is something, give it a moment to gather, return it all."""
         await self._filled.wait()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(PASSING_BATCH):
-                await self._pressing.wait()
+        await _at_most(PASSING_BATCH, self._pressing.wait())
         await asyncio.sleep(STATUS_BATCH)
         self._pressing.clear()
         return tuple(TaskStatusUpdate(task_id=id, status=status) for id, status in self._pending.items())
@@ -262,11 +261,15 @@ class Session:
         self._told(message.node, message.root_ca)
         self._told_port(message.data_path_port)
 
-    async def renew(self, csr: str) -> IssueResponse:
-        """A new certificate for this node, of the role that it is to have. Unavailable without a manager."""
+    def _connection(self) -> tuple[Stub, str]:
         if self._current is None:
             raise Unavailable("this node is not connected to a manager")
-        return await self._current[0].unary("CA.Renew", RenewRequest(csr=csr))
+        return self._current
+
+    async def renew(self, csr: str) -> IssueResponse:
+        """A new certificate for this node, of the role that it is to have. Unavailable without a manager."""
+        stub, _ = self._connection()
+        return await stub.unary("CA.Renew", RenewRequest(csr=csr))
 
     def reconnect(self) -> None:
         """Begin a new session: with a renewed certificate, or other addresses to tell."""
@@ -320,9 +323,7 @@ class Session:
     async def fetch_image(self, reference: str) -> AsyncGenerator[tuple[str, bytes]]:
         """A copy of an image from a node that has it, as pieces of named files. NotFound when none has it,
         Unavailable while no manager is connected."""
-        if self._current is None:
-            raise Unavailable("this node is not connected to a manager")
-        stub, session = self._current
+        stub, session = self._connection()
         request = FetchImageRequest(session_id=session, reference=reference)
         # `stream` is a generator, though it promises less: closed when the reader stops early.
         pieces = cast("AsyncGenerator[ImagePiece]", stub.stream("Dispatcher.FetchImage", request))
@@ -333,10 +334,9 @@ class Session:
     async def docker_socket(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
         """A connection to the managers' socket for Docker's clients. PermissionDenied when this node may not have it,
         Unavailable while no manager is connected."""
-        if self._current is None:
-            raise Unavailable("this node is not connected to a manager")
+        stub, _ = self._connection()
         requests = (SocketPiece(data=data) async for data in pieces)
-        answers = self._current[0].duplex("Dispatcher.DockerSocket", requests)
+        answers = stub.duplex("Dispatcher.DockerSocket", requests)
         async with aclosing(answers):
             async for piece in answers:
                 yield piece.data
@@ -432,7 +432,7 @@ class Inputs:
     async def put(self, message: AnswerInput) -> None:
         """Waits while the reader is behind; drops the message once this is closed."""
         while len(self._held) >= self._size and not self._closed:
-            await self._change()
+            await self._changed.wait()
         if not self._closed:
             self._held.append(message)
             self._tell()
@@ -446,7 +446,7 @@ class Inputs:
 
     async def __anext__(self) -> AnswerInput:
         while not self._held and not self._closed:
-            await self._change()
+            await self._changed.wait()
         if not self._held:
             raise StopAsyncIteration
         self._tell()
@@ -455,9 +455,6 @@ class Inputs:
     def _tell(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
-
-    async def _change(self) -> None:
-        await self._changed.wait()
 
 
 async def _at_most(seconds: float, event: Awaitable[object]) -> None:
@@ -468,8 +465,4 @@ async def _at_most(seconds: float, event: Awaitable[object]) -> None:
 
 def _reason(group: BaseExceptionGroup[PyswarmError]) -> PyswarmError:
     """The first error: the others follow from it."""
-    for error in group.exceptions:
-        if isinstance(error, BaseExceptionGroup):
-            return _reason(error)
-        return error
-    return PyswarmError(str(group))
+    return next(error for error in leaves(group) if isinstance(error, PyswarmError))
