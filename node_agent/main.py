@@ -11,10 +11,8 @@ import contextlib
 import gc
 import logging
 import os
-import platform
 import shutil
 import signal
-import socket
 import sys
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import astuple, replace
@@ -30,6 +28,7 @@ from node_agent.commands.node import NodeCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.containers import Containers
+from node_agent.description import describe
 from node_agent.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.files import Files
@@ -38,7 +37,6 @@ from node_agent.identity import Identity, keep_known, with_trust
 from node_agent.images.buildah import Images
 from node_agent.log_forwarding import Forwarder
 from node_agent.logs import Logs, limits
-from node_agent.network.host import lan_kinds
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
 from node_agent.ports import Paths
@@ -50,7 +48,7 @@ from node_agent.storage import Storage
 from node_agent.volumes.direct import Direct
 from node_agent.volumes.still import Stillness
 from node_agent.worker import Worker
-from pyswarm import __version__, docker_socket, human, nodeconfig, pki, supervisor, telemetry, tmpfs
+from pyswarm import docker_socket, human, nodeconfig, pki, supervisor, telemetry, tmpfs
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import apart
 from pyswarm.errors import Fatal, Invalid, PyswarmError, Removed
@@ -61,12 +59,11 @@ from pyswarm.limits import (
     raise_file_limit,
     raise_inotify_limit,
 )
-from pyswarm.log_drivers import FORWARDING
 from pyswarm.nodeconfig import NodeConfig, Trouble, keep_trouble
 from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState
 from pyswarm.rpc import TLS
 from pyswarm.spans import timed, write_on_signal
-from pyswarm.specs import GenericResource, NodeSpec, Platform, Resources
+from pyswarm.specs import NodeSpec
 
 log = logging.getLogger(__name__)
 
@@ -84,10 +81,6 @@ WIREGUARD_KEY_LIFETIME = 12 * 3600.0
 LACK_PAUSE = 1.0
 """Seconds until a part of the agent's work goes on that the machine had no descriptor, process or room for."""
 Part = Callable[[], Coroutine[Any, Any, None]]
-PLUGINS = (
-    *("Log/json-file", *(f"Log/{name}" for name in FORWARDING)),
-    *("Network/bridge", "Network/overlay", "Volume/local"),
-)
 
 SPANS = {
     "create": "runtime: create",
@@ -453,57 +446,6 @@ async def lasting(part: Part) -> None:
                 raise
             log.warning("the node lacks something: %s", next(telemetry.leaves(group)))
         await asyncio.sleep(LACK_PAUSE)
-
-
-# ---------------------------------------------------------------------------------------------- the machine
-
-
-def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescription:
-    """What this machine is and has."""
-    return NodeDescription(
-        hostname=socket.gethostname(),
-        platform=Platform(architecture=platform.machine(), os="linux"),
-        resources=Resources(
-            nano_cpus=len(os.sched_getaffinity(0)) * 1_000_000_000,
-            memory=memory_total(Path("/proc/meminfo").read_text()),
-            generic=(*map(generic_resource, config.generic_resources), *cdi.resources(devices)),
-        ),
-        engine_version=__version__,
-        engine_labels=config.engine_labels,
-        plugins=(*PLUGINS, *(f"Network/{kind}" for kind in lan_kinds())),
-        kernel=platform.release(),
-        os_name=os_name(),
-        cgroup=cgroup,
-        devices=tuple(devices),
-        docker_socket=any(Path(path).is_socket() for path in docker_socket.PATHS),
-    )
-
-
-def memory_total(meminfo: str) -> int:
-    """Bytes of memory, from the text of /proc/meminfo."""
-    for line in meminfo.splitlines():
-        if line.startswith("MemTotal:"):
-            return int(line.split()[1]) * 1024
-    raise Fatal("/proc/meminfo does not say how much memory there is")
-
-
-def os_name() -> str:
-    """`Debian GNU/Linux 12 (bookworm)`."""
-    with contextlib.suppress(OSError):
-        return platform.freedesktop_os_release().get("PRETTY_NAME", "Linux")
-    return "Linux"
-
-
-def generic_resource(text: str) -> GenericResource:
-    """`gpu=2` (discrete) or `gpu=UUID1` (named)."""
-    kind, equals, value = text.partition("=")
-    if not kind or not equals or not value:
-        raise Fatal(f"generic resource {text!r}: write it as kind=number or kind=name")
-    return (
-        GenericResource(kind=kind, value=int(value))
-        if value.isdigit()
-        else GenericResource(kind=kind, string_value=value)
-    )
 
 
 def main() -> int:

@@ -7,9 +7,10 @@ import contextlib
 import os
 import signal
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Any
 
+from node_agent.description import generic_resource
 from pyswarm import nodeconfig, supervisor
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.nodeconfig import NodeConfig
@@ -70,15 +71,9 @@ def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
             found[name] = value
         else:
             raise Invalid(f"a node has no setting {name!r} that could become {value!r}")
-    _check_resources(found.get("generic_resources", ()))
+    for text in found.get("generic_resources", ()):
+        generic_resource(text)
     return found
-
-
-def _check_resources(resources: Sequence[str]) -> None:
-    for text in resources:
-        kind, _, value = text.partition("=")
-        if not kind or not value:
-            raise Invalid(f"generic resource {text!r}: write it as kind=number or kind=name")
 
 
 def _check_free(address: str) -> None:

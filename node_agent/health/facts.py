@@ -113,7 +113,7 @@ def gather(
 
 def at_hand(config: NodeConfig | None, now: float) -> MachineState:
     """What costs next to nothing to know, and changes while a node runs."""
-    memory = _meminfo()
+    memory = meminfo()
     since = until = 0.0
     if config is not None:
         with contextlib.suppress(PyswarmError):
@@ -144,7 +144,8 @@ def _disk(path: Path) -> Disk:
     )
 
 
-def _meminfo() -> Mapping[str, int]:
+def meminfo() -> Mapping[str, int]:
+    """Bytes, by their names in /proc/meminfo."""
     lines = (line.split() for line in Path("/proc/meminfo").read_text().splitlines())
     return {words[0].rstrip(":"): int(words[1]) * 1024 for words in lines}
 

@@ -1,0 +1,64 @@
+"""What this machine is and has, as the managers are told."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import platform
+import socket
+from pathlib import Path
+
+from node_agent.health.facts import meminfo
+from node_agent.network.host import lan_kinds
+from node_agent.runtime import cdi
+from pyswarm import __version__, docker_socket
+from pyswarm.errors import Invalid
+from pyswarm.log_drivers import FORWARDING
+from pyswarm.nodeconfig import NodeConfig
+from pyswarm.objects import NodeDescription
+from pyswarm.specs import GenericResource, Platform, Resources
+
+PLUGINS = (
+    *("Log/json-file", *(f"Log/{name}" for name in FORWARDING)),
+    *("Network/bridge", "Network/overlay", "Volume/local"),
+)
+
+
+def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescription:
+    """What this machine is and has."""
+    return NodeDescription(
+        hostname=socket.gethostname(),
+        platform=Platform(architecture=platform.machine(), os="linux"),
+        resources=Resources(
+            nano_cpus=len(os.sched_getaffinity(0)) * 1_000_000_000,
+            memory=meminfo()["MemTotal"],
+            generic=(*map(generic_resource, config.generic_resources), *cdi.resources(devices)),
+        ),
+        engine_version=__version__,
+        engine_labels=config.engine_labels,
+        plugins=(*PLUGINS, *(f"Network/{kind}" for kind in lan_kinds())),
+        kernel=platform.release(),
+        os_name=os_name(),
+        cgroup=cgroup,
+        devices=tuple(devices),
+        docker_socket=any(Path(path).is_socket() for path in docker_socket.PATHS),
+    )
+
+
+def os_name() -> str:
+    """`Debian GNU/Linux 12 (bookworm)`."""
+    with contextlib.suppress(OSError):
+        return platform.freedesktop_os_release().get("PRETTY_NAME", "Linux")
+    return "Linux"
+
+
+def generic_resource(text: str) -> GenericResource:
+    """`gpu=2` (discrete) or `gpu=UUID1` (named). Raises Invalid."""
+    kind, _, value = text.partition("=")
+    if not kind or not value:
+        raise Invalid(f"generic resource {text!r}: write it as kind=number or kind=name")
+    return (
+        GenericResource(kind=kind, value=int(value))
+        if value.isdigit()
+        else GenericResource(kind=kind, string_value=value)
+    )
