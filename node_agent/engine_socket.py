@@ -7,7 +7,6 @@ listens on another one of the same name, so a proxy that follows the cluster wou
 from __future__ import annotations
 
 import logging
-import os
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -45,10 +44,7 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
 
 def _same(own: Path, pid: int, target: str) -> bool:
     """Whether this is what the process sees there; also when it is about to end."""
-    with suppress(FileNotFoundError, ProcessLookupError):
-        seen = mounts.open_in_root(Path(f"/proc/{pid}/root"), target, os.O_PATH)
-        try:
-            return os.path.samestat(os.fstat(seen), own.stat())
-        finally:
-            os.close(seen)
+    root = Path(f"/proc/{pid}/root")
+    with suppress(FileNotFoundError, ProcessLookupError), mounts.path_in_root(root, target) as seen:
+        return seen.samefile(own)
     return True

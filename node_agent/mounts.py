@@ -10,10 +10,9 @@ import ctypes
 import errno
 import os
 import stat
-import threading
 from collections.abc import Generator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from pathlib import Path
 
 from pyswarm.errors import Fatal
@@ -25,7 +24,6 @@ MS_NOEXEC = 0x8
 MS_REMOUNT = 0x20
 MS_BIND = 0x1000
 MS_REC = 0x4000
-MS_PRIVATE = 1 << 18
 
 MNT_DETACH = 0x2
 UMOUNT_NOFOLLOW = 0x8
@@ -76,42 +74,26 @@ def mount(source: str, target: Path | str, fstype: str = "", flags: int = 0, dat
         ctypes.c_ulong(flags),
         os.fsencode(data) if data else None,
     )
-    if result != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), str(target))
+    _checked(result, target)
 
 
-def unmount(target: Path | str, *, detach: bool = True) -> None:
-    """umount2(2), lazily by default: nothing new sees the mount, and it goes with its last user."""
-    if _libc.umount2(os.fsencode(target), (MNT_DETACH if detach else 0) | UMOUNT_NOFOLLOW) != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), str(target))
+def unmount(target: Path | str) -> None:
+    """umount2(2), lazily: nothing new sees the mount, and it goes with its last user."""
+    _checked(_libc.umount2(os.fsencode(target), MNT_DETACH | UMOUNT_NOFOLLOW), target)
 
 
 def exchange(one: Path, other: Path) -> None:
     """Let two paths of a file system change places at one blow (renameat2(2))."""
-    if _libc.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE) != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), str(other))
+    result = _libc.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
+    _checked(result, other)
 
 
 def bind_anew(source: Path, pid: int, target: str, *, read_only: bool) -> None:
     """Put a bind mount of `source` in the place of what is mounted at `target` for a process with mounts of its own.
 
-    A thread that changed its namespace is never given back to a pool, so it is done in one that ends."""
-    failures: list[OSError] = []
-
-    def work() -> None:
-        try:
-            _bind_anew(source, pid, target, read_only)
-        except OSError as error:
-            failures.append(error)
-
-    thread = threading.Thread(target=work, name="mount", daemon=True)
-    thread.start()
-    thread.join()
-    if failures:
-        raise failures[0]
+    A thread that changed its namespace must do no other work, so it is done in one that ends."""
+    with ThreadPoolExecutor(1, "mount") as thread:
+        thread.submit(_bind_anew, source, pid, target, read_only).result()
 
 
 def _bind_anew(source: Path, pid: int, target: str, read_only: bool) -> None:
@@ -136,10 +118,10 @@ def _call(number: int, *arguments: int | bytes) -> int:
     return _checked(_libc.syscall(number, *arguments))
 
 
-def _checked(result: int) -> int:
+def _checked(result: int, path: Path | str | None = None) -> int:
     if result < 0:
         code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))
+        raise OSError(code, os.strerror(code), None if path is None else str(path))
     return result
 
 
@@ -169,51 +151,24 @@ def _unescape(field: str) -> str:
     return field.encode().decode("unicode_escape").encode("latin-1").decode("utf-8", "surrogateescape")
 
 
-@dataclass(frozen=True, slots=True)
-class MountPoint:
-    """One line of /proc/self/mountinfo."""
-
-    root: str
-    target: str
-    fstype: str
-    source: str
-    options: str
-    """Of the file system (`lowerdir=...`), not of the mount."""
-
-
-def mount_table() -> list[MountPoint]:
-    """All mounts of this namespace, in the order in which they were made."""
-    table: list[MountPoint] = []
-    for line in Path("/proc/self/mountinfo").read_text("utf-8", "surrogateescape").splitlines():
-        head, _, tail = line.partition(" - ")
-        first, last = head.split(" "), tail.split(" ")
-        table.append(
-            MountPoint(
-                root=_unescape(first[3]),
-                target=_unescape(first[4]),
-                fstype=last[0],
-                source=_unescape(last[1]),
-                options=last[2] if len(last) > 2 else "",
-            )
-        )
-    return table
+def mount_points() -> list[str]:
+    """Where something is mounted in this namespace, in the order in which that was done."""
+    lines = Path("/proc/self/mountinfo").read_text("utf-8", "surrogateescape").splitlines()
+    return [_unescape(line.split(" ")[4]) for line in lines]
 
 
 def mounts_below(path: Path) -> list[str]:
     """Mount points at `path` and below it, innermost first."""
     top = str(path)
-    below = [m.target for m in mount_table() if m.target == top or m.target.startswith(top + "/")]
+    below = [target for target in mount_points() if target == top or target.startswith(top + "/")]
     return list(reversed(below))
 
 
-def unmount_below(path: Path) -> list[str]:
-    """Lazily unmount everything at `path` and below it; returns what was unmounted."""
-    gone: list[str] = []
+def unmount_below(path: Path) -> None:
+    """Lazily unmount everything at `path` and below it."""
     for target in mounts_below(path):
         with suppress(OSError):
             unmount(target)
-            gone.append(target)
-    return gone
 
 
 def overlay_escape(path: Path) -> str:
@@ -246,11 +201,9 @@ class _OpenHow(ctypes.Structure):
     _fields_ = [("flags", ctypes.c_uint64), ("mode", ctypes.c_uint64), ("resolve", ctypes.c_uint64)]
 
 
-def open_in_root(root: Path | int, path: str, flags: int) -> int:
+def open_in_root(root: Path | str, path: str, flags: int) -> int:
     """Open `path` as if `root` were /: neither `..` nor a symbolic link leads out of it (openat2(2)).
-    `root` is a path or an open directory. The caller closes the descriptor."""
-    if isinstance(root, int):
-        return _openat2(root, path, flags)
+    The caller closes the descriptor."""
     base = os.open(root, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         return _openat2(base, path, flags)
@@ -263,10 +216,7 @@ def _openat2(base: int, path: str, flags: int) -> int:
     fd = _libc.syscall(
         _SYS_OPENAT2, base, os.fsencode(path.lstrip("/") or "."), ctypes.byref(how), ctypes.sizeof(how)
     )
-    if fd < 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), path)
-    return fd
+    return _checked(fd, path)
 
 
 @contextmanager
@@ -287,9 +237,7 @@ class _StatFs(ctypes.Structure):
 def filesystem_type(path: Path) -> int:
     """The magic number of the file system that holds `path` (statfs(2))."""
     buffer = _StatFs()
-    if _libc.statfs(os.fsencode(path), ctypes.byref(buffer)) != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), str(path))
+    _checked(_libc.statfs(os.fsencode(path), ctypes.byref(buffer)), path)
     return int(buffer.f_type) & 0xFFFFFFFF
 
 

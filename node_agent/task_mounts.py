@@ -7,9 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import os
 import posixpath
-import stat
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -294,13 +292,10 @@ def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
     if source.suffix in _FILES and source.suffix == Path(target).suffix:
         return True
     try:
-        found = mounts.open_in_root(lower, target, os.O_PATH)
+        with mounts.path_in_root(lower, target) as found:
+            return found.is_file()
     except OSError:
         return False
-    try:
-        return stat.S_ISREG(os.fstat(found).st_mode)
-    finally:
-        os.close(found)
 
 
 def _target(where: str, target: str) -> str:

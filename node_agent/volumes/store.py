@@ -5,7 +5,6 @@ Blocking; `Storage` runs what may take long in a thread.
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import re
@@ -221,8 +220,7 @@ def _check_options(volume: LocalVolume) -> None:
 
 
 def _mounted(data: Path) -> bool:
-    target = str(data)
-    return data.exists() and any(mount.target == target for mount in mounts.mount_table())
+    return data.exists() and str(data) in mounts.mount_points()
 
 
 def _mount_device(volume: LocalVolume, data: Path) -> None:
@@ -341,7 +339,7 @@ def _copy_attributes(source: str, target: str, found: os.stat_result, *, follow:
         Path(target).chmod(stat.S_IMODE(found.st_mode))
     for name in os.listxattr(source, follow_symlinks=follow):
         if not name.startswith("trusted.overlay."):
-            with contextlib.suppress(OSError):
+            with suppress(OSError):
                 value = os.getxattr(source, name, follow_symlinks=follow)
                 os.setxattr(target, name, value, follow_symlinks=False)
     os.utime(target, ns=(found.st_atime_ns, found.st_mtime_ns), follow_symlinks=False)
