@@ -33,29 +33,31 @@ class TaskFiles:
         if not spec.secrets and not spec.configs:
             return made
         run = self._paths.task_run(task.id)
-        shared, taken = run / "secrets", frozenset[str]()
+        shared, taken = run / "secrets", set[str]()
         for number, reference in enumerate(spec.secrets):
+            where = f"secrets[{number}]"
             item = secrets.get(reference.source_id)
             if item is None:
-                raise Invalid(f"secrets[{number}]: secret {reference.source_name} is not on this node")
+                raise Invalid(f"{where}: secret {reference.source_name} is not on this node")
             content = render_payload(item, task, self._node, secrets, configs)
-            target = _file_target(f"secrets[{number}]", reference, item.spec.name, _SECRETS)
-            taken = _taken_once(target, taken, f"secrets[{number}]")
+            target = _file_target(where, reference, item.spec.name, _SECRETS)
+            if target in taken:
+                raise Invalid(f"{where}: target {target} is used twice")
+            taken.add(target)
             if target.startswith(_SECRETS + "/"):
-                _write(shared / target.removeprefix(_SECRETS + "/"), content, reference, f"secrets[{number}]")
+                _write(shared / target.removeprefix(_SECRETS + "/"), content, reference, where)
             else:
-                made.append(
-                    self._single(task, f"s{number}", target, content, reference, f"secrets[{number}]")
-                )
+                made.append(self._single(task, f"s{number}", target, content, reference, where))
         if shared.exists():
             made.append(_bound(shared, _SECRETS))
         for number, reference in enumerate(spec.configs):
+            where = f"configs[{number}]"
             config = configs.get(reference.source_id)
             if config is None:
-                raise Invalid(f"configs[{number}]: config {reference.source_name} is not on this node")
+                raise Invalid(f"{where}: config {reference.source_name} is not on this node")
             content = render_payload(config, task, self._node, secrets, configs)
-            target = _file_target(f"configs[{number}]", reference, config.spec.name, "/")
-            made.append(self._single(task, f"c{number}", target, content, reference, f"configs[{number}]"))
+            target = _file_target(where, reference, config.spec.name, "/")
+            made.append(self._single(task, f"c{number}", target, content, reference, where))
         return made
 
     def _single(
@@ -77,13 +79,6 @@ def _file_target(where: str, reference: FileReference, name: str, base: str) -> 
             f"{where}: invalid target {target!r}: want a file name, or an absolute path without `..`"
         )
     return clean_path(target if target.startswith("/") else f"{base}/{target}")
-
-
-def _taken_once(target: str, taken: frozenset[str], where: str) -> frozenset[str]:
-    """`taken` with the target in it; Invalid when it was in it already."""
-    if target in taken:
-        raise Invalid(f"{where}: target {target} is used twice")
-    return taken | {target}
 
 
 def _write(path: Path, content: bytes, reference: FileReference, where: str) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import posixpath
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -104,7 +104,7 @@ class TaskMounts:
             target = _target(where, mount.target)
             taken.add(target)
             try:
-                work.mounts.append(self._mount(work, number, mount, target))
+                work.mounts.append(self._mount(work, mount, target))
             except OSError as error:
                 raise Invalid(f"{where}: {mount.source or target}: {error.strerror}") from error
             except PyswarmError as error:
@@ -113,23 +113,19 @@ class TaskMounts:
         for target in work.image.volumes:
             clean = clean_path(target)
             if clean not in taken:
-                work.mounts.append(self._anonymous(work, clean, ("rbind", "rprivate")))
+                work.mounts.append(self._volume(work, Mount(target=clean), clean))
         if work.used:
             self._uses.note(work.owner, work.used)
             self._copies.taken(work.written, work.task)
 
-    def _mount(self, work: _Work, number: int, mount: Mount, target: str) -> BindMount:
-        makers: Mapping[str, Callable[[_Work, Mount, str], BindMount]] = {
-            "bind": self._bind,
-            "volume": self._volume,
-            "tmpfs": self._tmpfs,
-        }
-        make = makers.get(mount.type)
-        if make is None:
-            raise Invalid(
-                f"mount type {mount.type!r} is not supported here: use bind, volume, tmpfs or image"
-            )
-        return make(work, mount, target)
+    def _mount(self, work: _Work, mount: Mount, target: str) -> BindMount:
+        if mount.type == "bind":
+            return self._bind(work, mount, target)
+        if mount.type == "volume":
+            return self._volume(work, mount, target)
+        if mount.type == "tmpfs":
+            return self._tmpfs(mount, target)
+        raise Invalid(f"mount type {mount.type!r} is not supported here: use bind, volume, tmpfs or image")
 
     def _bind(self, work: _Work, mount: Mount, target: str) -> BindMount:
         source = Path(mount.source)
@@ -178,7 +174,7 @@ class TaskMounts:
         own = self._paths.state / asked.relative_to(_DOCKERS_DATA)
         return own if own.exists() else None
 
-    def _tmpfs(self, work: _Work, mount: Mount, target: str) -> BindMount:
+    def _tmpfs(self, mount: Mount, target: str) -> BindMount:
         options = ["nosuid", "nodev", "noexec", f"mode={(mount.tmpfs_mode or 0o1777) & _MODE_MASK:o}"]
         if mount.tmpfs_size:
             options.append(f"size={mount.tmpfs_size}")
@@ -188,11 +184,19 @@ class TaskMounts:
         return BindMount(source="tmpfs", target=target, type="tmpfs", options=tuple(options))
 
     def _volume(self, work: _Work, mount: Mount, target: str) -> BindMount:
-        if not mount.source:
-            return self._anonymous(work, target, _options(mount.read_only), mount)
-        wanted, counts = self._wanted(work, mount)
-        volume = self._volumes.create(wanted, change=counts)
-        return self._mounted(work, volume, mount, target, _options(mount.read_only))
+        if mount.source:
+            wanted, counts = self._wanted(work, mount)
+            volume = self._volumes.create(wanted, change=counts)
+        else:
+            volume = self._volumes.create(self._anonymous(work, mount, target))
+        data = self._volumes.attach(volume)
+        work.used.append(volume.name)
+        if not (mount.read_only or volume.anonymous):
+            work.written.append(volume.name)
+        if not mount.volume_no_copy and not mount.volume_subpath and self._volumes.needs_filling(volume.name):
+            work.fill.append((volume.name, target))
+        options = ("rbind", "rprivate", "rro") if mount.read_only else ("rbind", "rprivate")
+        return BindMount(source=str(data), target=target, options=options)
 
     def _wanted(self, work: _Work, mount: Mount) -> tuple[LocalVolume, bool]:
         """The volume, and whether its options are to count on this node whatever it has: those of the cluster's
@@ -207,33 +211,15 @@ class TaskMounts:
         wanted = LocalVolume(name=name, options=options, labels=dict(mount.volume_labels), created=now)
         return wanted, bool(options)
 
-    def _anonymous(
-        self, work: _Work, target: str, options: tuple[str, ...], mount: Mount | None = None
-    ) -> BindMount:
-        name = hashlib.sha256(f"{work.owner} {target}".encode()).hexdigest()
-        driver = mount.volume_driver if mount else None
-        volume = self._volumes.create(
-            LocalVolume(
-                name=name,
-                options=dict(driver.options) if driver else {},
-                labels=dict(mount.volume_labels) if mount else {},
-                created=self._clock.now(),
-                anonymous=True,
-                task_id=work.owner,
-            )
+    def _anonymous(self, work: _Work, mount: Mount, target: str) -> LocalVolume:
+        return LocalVolume(
+            name=hashlib.sha256(f"{work.owner} {target}".encode()).hexdigest(),
+            options=dict(mount.volume_driver.options) if mount.volume_driver else {},
+            labels=dict(mount.volume_labels),
+            created=self._clock.now(),
+            anonymous=True,
+            task_id=work.owner,
         )
-        return self._mounted(work, volume, mount or Mount(target=target), target, options)
-
-    def _mounted(
-        self, work: _Work, volume: LocalVolume, mount: Mount, target: str, options: tuple[str, ...]
-    ) -> BindMount:
-        data = self._volumes.attach(volume)
-        work.used.append(volume.name)
-        if not (mount.read_only or volume.anonymous):
-            work.written.append(volume.name)
-        if not mount.volume_no_copy and not mount.volume_subpath and self._volumes.needs_filling(volume.name):
-            work.fill.append((volume.name, target))
-        return BindMount(source=str(data), target=target, options=options)
 
     async def _fill_once(self, name: str, lower: Path, target: str) -> None:
         """Fill a volume; tasks that want the same one meanwhile wait for the same copy. A cancelled task
@@ -280,10 +266,6 @@ def _touches_devices(work: _Work) -> bool:
     return any(driver and driver.options for driver in drivers) or any(
         volume.spec.driver.options for volume in work.volumes.values()
     )
-
-
-def _options(read_only: bool) -> tuple[str, ...]:
-    return ("rbind", "rprivate", "rro") if read_only else ("rbind", "rprivate")
 
 
 def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
