@@ -216,16 +216,14 @@ def next_probe(policy: HealthPolicy, health: Health) -> float:
     As Docker: every `interval`; within the start period every `start_interval` until it was healthy once.
     Beyond Docker: before the first regular probe there are early ones that can only tell good news, so that
     a service whose check passes at once does not wait 30 s to be let in."""
-    if health.state != "starting":
-        return health.last_at + policy.interval
     end = health.started_at + grace(policy)
-    if health.last_at >= end:
+    if health.state != "starting" or health.last_at >= end:
         return health.last_at + policy.interval
     if policy.start_interval is not None:
         pause = policy.start_interval
     else:
         pause = min(FIRST_PROBE * 2.0 ** min(health.probes, 16), DEFAULT_START_INTERVAL)
-    return min(health.last_at + pause, max(end, health.last_at))
+    return min(health.last_at + pause, end)
 
 
 def observe(

@@ -15,7 +15,6 @@ import zlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Protocol
 from urllib.parse import urlsplit
 
 from node_agent.ports import LogLine
@@ -44,14 +43,20 @@ class Origin:
     """Labels and variables that the options `labels` and `env` name."""
 
 
-class Sink(Protocol):
-    """An open way to a log server."""
+class Sink:
+    """An open way to a log server: messages through one socket, each made from its line."""
+
+    def __init__(self, connection: socket.socket, messages: Callable[[LogLine], Sequence[bytes]]) -> None:
+        self._connection = connection
+        self._messages = messages
 
     def send(self, line: LogLine) -> None:
         """Send one line on. Raises OSError when the server does not take it."""
-        ...
+        for message in self._messages(line):
+            self._connection.sendall(message)
 
-    def close(self) -> None: ...
+    def close(self) -> None:
+        self._connection.close()
 
 
 def open_sink(driver: str, options: Mapping[str, str], origin: Origin) -> Sink:
@@ -59,21 +64,6 @@ def open_sink(driver: str, options: Mapping[str, str], origin: Origin) -> Sink:
     return {"syslog": _syslog, "journald": _journald, "gelf": _gelf, "fluentd": _fluentd}[driver](
         options, origin
     )
-
-
-class _Socket:
-    """Messages through one socket, each made from its line."""
-
-    def __init__(self, connection: socket.socket, messages: Callable[[LogLine], Sequence[bytes]]) -> None:
-        self._connection = connection
-        self._messages = messages
-
-    def send(self, line: LogLine) -> None:
-        for message in self._messages(line):
-            self._connection.sendall(message)
-
-    def close(self) -> None:
-        self._connection.close()
 
 
 def _connected(address: str, port: int) -> socket.socket:
@@ -125,7 +115,7 @@ def _syslog(options: Mapping[str, str], origin: Origin) -> Sink:
         options.get("syslog-format", ""),
         facility_number(options.get("syslog-facility", "daemon")) or 0,
     )
-    return _Socket(connection, lambda line: [syslog_message(line, origin, facility, form).encode() + ends])
+    return Sink(connection, lambda line: [syslog_message(line, origin, facility, form).encode() + ends])
 
 
 def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
@@ -154,7 +144,7 @@ def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> s
 
 def _journald(options: Mapping[str, str], origin: Origin) -> Sink:
     del options
-    return _Socket(_unix(JOURNAL, (socket.SOCK_DGRAM,)), lambda line: [journal_message(line, origin)])
+    return Sink(_unix(JOURNAL, (socket.SOCK_DGRAM,)), lambda line: [journal_message(line, origin)])
 
 
 def journal_message(line: LogLine, origin: Origin) -> bytes:
@@ -190,11 +180,11 @@ def _gelf(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options["gelf-address"]
     connection = _connected(address, 12201)
     if address.startswith("tcp"):
-        return _Socket(connection, lambda line: [gelf_message(line, origin) + b"\0"])
+        return Sink(connection, lambda line: [gelf_message(line, origin) + b"\0"])
     pack = {"none": bytes, "zlib": zlib.compress, "gzip": gzip.compress}[
         options.get("gelf-compression-type", "gzip")
     ]
-    return _Socket(connection, lambda line: gelf_chunks(pack(gelf_message(line, origin)), os.urandom(8)))
+    return Sink(connection, lambda line: gelf_chunks(pack(gelf_message(line, origin)), os.urandom(8)))
 
 
 def gelf_message(line: LogLine, origin: Origin) -> bytes:
@@ -231,7 +221,7 @@ def gelf_chunks(message: bytes, name: bytes) -> Sequence[bytes]:
 def _fluentd(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options.get("fluentd-address", "localhost:24224")
     connection = _connected(address if "://" in address else f"tcp://{address}", 24224)
-    return _Socket(connection, lambda line: [fluentd_message(line, origin)])
+    return Sink(connection, lambda line: [fluentd_message(line, origin)])
 
 
 def fluentd_message(line: LogLine, origin: Origin) -> bytes:

@@ -373,15 +373,6 @@ class Logs:
             return _reopen(control)
         return False
 
-    def remove(self, task_id: str) -> None:
-        """Remove a task's log files."""
-        path = self._paths.log(task_id)
-        path.unlink(missing_ok=True)
-        number = 1
-        while _numbered(path, number).exists():
-            _numbered(path, number).unlink(missing_ok=True)
-            number += 1
-
 
 class _Chosen:
     """Finds the lines that are wanted among those of the files."""
@@ -389,7 +380,6 @@ class _Chosen:
     def __init__(self, wanted: Wanted, written: float) -> None:
         """`written` is when the log was last written. Lines that are younger are of a clock that was set back since:
         what is wanted may follow them."""
-        self._wanted = wanted
         self._in_order = written > wanted.until
         self._streams = wanted.streams
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)

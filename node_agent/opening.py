@@ -59,7 +59,6 @@ def listens(pid: int, ports: Collection[int]) -> bool:
         except FileNotFoundError:  # no IPv6, or no process
             if family == "tcp":
                 return True
-            continue
         except OSError:
             return True
     return False

@@ -72,7 +72,7 @@ class Storage:
         wanted = spec.user or image.user
         groups = (*spec.groups, *spec.group_add)
         passwd = users.read_inside(str(root), "/etc/passwd")
-        group = users.read_inside(str(root), "/etc/group") if ":" in wanted or wanted or groups else ""
+        group = users.read_inside(str(root), "/etc/group") if wanted or groups else ""
         found = users.resolve(wanted or "0", passwd, group)
         more = [users.resolve(f"{found.uid}:{name}", passwd, group).gid for name in groups]
         extra = tuple(dict.fromkeys((*found.groups, *more)))
@@ -111,9 +111,7 @@ class Storage:
         """Forget the containers that were never started and are not known any more, but for new ones: they may have
         been made since somebody looked."""
         old = self._clock.now() - _STRAY
-        await self.forget_unused(
-            [owner for owner, made in self._layers.unused().items() if owner not in known and made < old]
-        )
+        await self.forget_unused(self._layers.gone(known, old))
 
     def _check_run(self) -> None:
         if not self._verified:

@@ -9,7 +9,7 @@ import re
 import shutil
 import socket
 import subprocess
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -20,15 +20,8 @@ from pyswarm import pki
 from pyswarm.errors import PyswarmError
 from pyswarm.nodeconfig import STATE_DIR, NodeConfig
 
-PROGRAMS: Mapping[str, Sequence[str]] = {
-    "etcd": ("--version",),
-    "runc": ("--version",),
-    "conmon": ("--version",),
-    "buildah": ("--version",),
-    "nft": ("--version",),
-    "catatonit": ("--version",),
-}
-"""Programs of a node, and how they tell their version."""
+PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
+"""Programs of a node."""
 LINKS = ("bridge", "veth", "vxlan")
 """Kinds of links that networks are made of."""
 ANSWER_TIME = 2.0
@@ -155,7 +148,7 @@ def _version(program: str) -> str:
     found = shutil.which(program)
     if found is None:
         return ""
-    done = subprocess.run([found, *PROGRAMS[program]], capture_output=True, text=True, check=False)
+    done = subprocess.run([found, "--version"], capture_output=True, text=True, check=False)
     version = re.search(r"\d+\.\d+[\w.+~-]*", done.stdout + done.stderr)
     return version[0] if version else "?"
 

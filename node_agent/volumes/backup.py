@@ -37,6 +37,11 @@ class Repository:
     """Lines NAME=value for restic's environment."""
     volume: str
 
+    @property
+    def own(self) -> tuple[str, ...]:
+        """restic's flags that mark this volume's backups, and choose them among others."""
+        return ("--host", "pyswarm", "--tag", self.volume)
+
     def environment(self, cache: Path) -> Mapping[str, str]:
         """Raises Invalid for a line that is none of restic's variables."""
         found = {"PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"), "HOME": "/root"}
@@ -69,13 +74,13 @@ class VolumeBackups:
             said = await self._run(
                 repository,
                 room,
-                *("backup", "--json", "--host", "pyswarm", "--tag", repository.volume),
+                *("backup", "--json", *repository.own),
                 *("--ignore-inode", "--ignore-ctime", _TREE),
             )
             last = json.loads(said.strip().splitlines()[-1])
             if keep:
                 spans = [f"--keep-{span}={keep[span]}" for span in KEEP if span in keep]
-                chosen = ("--host", "pyswarm", "--tag", repository.volume, "--group-by", "host")
+                chosen = (*repository.own, "--group-by", "host")
                 await self._run(repository, room, "forget", *chosen, *spans, "--prune")
         return str(last["snapshot_id"])
 
@@ -111,8 +116,8 @@ class VolumeBackups:
 
     async def list(self, repository: Repository) -> Sequence[Mapping[str, Any]]:
         """The volume's backups, as restic tells of them."""
-        chosen = ("--host", "pyswarm", "--tag", repository.volume)
-        return json.loads(await self._run(repository, self._root, "snapshots", "--json", *chosen) or "[]")
+        said = await self._run(repository, self._root, "snapshots", "--json", *repository.own)
+        return json.loads(said or "[]")
 
     @asynccontextmanager
     async def _room(self, name: str) -> AsyncGenerator[Path]:

@@ -102,8 +102,6 @@ async def test_rotation_keeps_no_more_files_than_asked_for(runtime: Conmon, make
         "log.1",
         "log.2",
     ]
-    logs.remove(task_id)
-    assert not list(directory.glob("log*"))
 
 
 async def test_interrupted_rotation_is_repaired(runtime: Conmon, make: Make) -> None:
