@@ -2,7 +2,7 @@
 
 Beside a volume's `_data` there may be `sent`, notes on the passes that went out; `arriving`, a copy that comes in;
 `received`, the number of the last pass that came whole; `copied`, the moment of which `_data` is a copy that nobody
-here has written to since.
+here has written to since; `replaced`, the former `_data`, until it is removed or kept.
 
 What takes the place of `_data` that are no such copy removes nothing: these are kept as a volume of their own. They may
 be newer than what comes: of a node that was cut off while its services started elsewhere.
@@ -168,25 +168,33 @@ class VolumeMoves:
         return kept
 
     def _settle(self, name: str, labels: Mapping[str, str], copied: float) -> str:
-        home, kept = self._root / name, ""
+        home = self._root / name
         data, arriving = home / "_data", home / "arriving"
         if not (home / RECEIVED).exists():  # of a pass that broke off, before the volume was used here
             remove_tree(arriving)
-        if arriving.exists():
-            own = data.exists() and not (home / COPIED).exists() and not is_empty(data)
-            if data.exists():
-                mounts.exchange(arriving, data)
-            else:
-                arriving.rename(data)
-            if own:
-                kept = self._keep(name, arriving)
-            remove_tree(arriving)
+        kept = self._clear_replaced(name)  # of an attempt that broke off
+        if arriving.exists() and data.exists():
+            mounts.exchange(arriving, data)
+            arriving.rename(home / "replaced")  # at once: another attempt would take it for the copy
+            kept = self._clear_replaced(name) or kept
+        elif arriving.exists():
+            arriving.rename(data)
         if copied:
             (home / COPIED).write_text(str(copied))
         else:
             (home / COPIED).unlink(missing_ok=True)
         self._store.create(LocalVolume(name=name, labels=labels, created=self._clock.now()))
         return kept
+
+    def _clear_replaced(self, name: str) -> str:
+        """Remove what has made way for a copy, unless it was written here: then the name under which it is kept."""
+        replaced = self._root / name / "replaced"
+        if not replaced.exists():
+            return ""
+        if (self._root / name / COPIED).exists() or is_empty(replaced):
+            remove_tree(replaced)
+            return ""
+        return self._keep(name, replaced)
 
     def _keep(self, name: str, data: Path) -> str:
         """Make a volume of its own of what was here."""

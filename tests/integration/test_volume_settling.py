@@ -75,6 +75,29 @@ async def test_a_copy_takes_the_place_of_a_copy_alone(tmp_path: Path) -> None:
     assert other.volumes() == ["data", kept]
 
 
+@pytest.mark.parametrize(("written", "step"), [(False, "remove_tree"), (True, "VolumeMoves._keep")])
+async def test_settling_that_broke_off_is_not_undone_by_the_next(
+    written: bool, step: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    home, other = Host(tmp_path / "home"), Host(tmp_path / "other")
+    home.write("old")
+    await _copied(home, other, "1")
+    if written:
+        other.write("its own")
+    home.write("new")
+
+    def breaks(*arguments: object) -> None:
+        raise OSError("broken off")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(f"node_agent.volumes.moves.{step}", breaks)
+        with pytest.raises(OSError, match="broken off"):
+            await _copied(home, other, "2", at=0.0)
+    kept = await other.moves.settle("data", {})
+    assert other.file().read_text() == "new"
+    assert (kept and other.file(kept).read_text()) == ("its own" if written else "")
+
+
 def test_what_is_being_removed_is_no_volume(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = VolumeStore(tmp_path)
     store.create(LocalVolume(name="data"))
