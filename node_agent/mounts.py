@@ -151,9 +151,9 @@ def _unescape(field: str) -> str:
     return field.encode().decode("unicode_escape").encode("latin-1").decode("utf-8", "surrogateescape")
 
 
-def mount_points() -> list[str]:
-    """Where something is mounted in this namespace, in the order in which that was done."""
-    lines = Path("/proc/self/mountinfo").read_text("utf-8", "surrogateescape").splitlines()
+def mount_points(pid: int | None = None) -> list[str]:
+    """Where something is mounted for a process (None: this one), in the order in which that was done."""
+    lines = Path(f"/proc/{pid or 'self'}/mountinfo").read_text("utf-8", "surrogateescape").splitlines()
     return [_unescape(line.split(" ")[4]) for line in lines]
 
 

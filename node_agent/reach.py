@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from node_agent import mounts
 from node_agent.ports import BindMount, ImagePort, Paths, StoragePort
 from node_agent.worker import Worker
 from pyswarm.errors import Invalid, NotFound
@@ -101,8 +102,8 @@ class Reach:
         spec = container.spec.container
         image = await self._images.ensure(f"sha256:{known}" if known else spec.image, "never", "")
         lower = await self._images.mount(image)
-        mounts = tuple(each for each in spec.mounts if each.type in ("bind", "volume"))
-        bare = replace(spec, mounts=mounts, secrets=(), configs=(), ipc_mode="")
+        lasting = tuple(each for each in spec.mounts if each.type in ("bind", "volume"))
+        bare = replace(spec, mounts=lasting, secrets=(), configs=(), ipc_mode="")
         task = replace(container, spec=replace(container.spec, container=bare))
         try:
             root, made = await self._storage.prepare(task, image, lower, {}, {}, {})
@@ -121,7 +122,6 @@ class Reach:
 def mount_points(pid: int) -> frozenset[str]:
     """Where something is mounted in the container of a process."""
     try:
-        lines = Path(f"/proc/{pid}/mountinfo").read_text().splitlines()
+        return frozenset(mounts.mount_points(pid)) - {"/"}
     except OSError:
         raise NotFound(f"process {pid} has ended") from None
-    return frozenset(line.split()[4].encode().decode("unicode_escape") for line in lines) - {"/"}

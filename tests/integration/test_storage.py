@@ -19,6 +19,7 @@ from node_agent import mounts
 from node_agent import task_mounts as module
 from node_agent.engine_socket import renew
 from node_agent.ports import BindMount, ImageConfig, Paths
+from node_agent.reach import mount_points
 from node_agent.storage import Storage
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree
 from pyswarm import tmpfs
@@ -705,3 +706,13 @@ def test_a_volume_that_found_no_room_leaves_nothing(tmp_path: Path) -> None:
         assert list(volumes.iterdir()) == []
     finally:
         subprocess.run(["umount", str(tmp_path)], check=True)
+
+
+def test_mount_points_have_any_letters(tmp_path: Path) -> None:
+    place = tmp_path / "les données"
+    place.mkdir()
+    mounts.mount("small", place, "tmpfs")
+    try:
+        assert str(place) in mount_points(os.getpid())
+    finally:
+        mounts.unmount(place)
