@@ -44,8 +44,9 @@ class Settings:
                 _check_free(new[name])
         if new:
             self._keep(**new)
-            mine = [name for name in new if name not in LISTENERS]
-            asyncio.get_running_loop().call_later(_PAUSE, self._restart, len(mine) < len(new), bool(mine))
+            manager = any(name in (*LISTENERS, "log_format") for name in new)
+            agent = any(name not in LISTENERS for name in new)
+            asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)
         return {**shown(config), **new}
 
     def _restart(self, manager: bool, agent: bool) -> None:

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from cli.node_settings import changes
-from node_agent.settings import _checked
+from node_agent.settings import Settings, _checked
+from pyswarm import nodeconfig
 from pyswarm.errors import Invalid
+from tests.unit.test_daemon import config
 
 PRESENT = {
     "metrics_addr": "",
@@ -61,3 +65,22 @@ def test_what_is_not_there_is_not_removed() -> None:
 def test_a_node_takes_nothing_else(bad: dict[str, Any]) -> None:
     with pytest.raises(Invalid):
         _checked(bad)
+
+
+@pytest.mark.parametrize(
+    ("change", "manager", "agent"),
+    [
+        ({"metrics_addr": "127.0.0.1:0"}, True, False),
+        ({"engine_labels": {"zone": "a"}}, False, True),
+        ({"log_format": "json"}, True, True),
+    ],
+)
+async def test_whoever_reads_a_setting_begins_anew(
+    change: dict[str, Any], manager: bool, agent: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    restarted = asyncio.get_running_loop().create_future()
+    monkeypatch.setattr("node_agent.settings._PAUSE", 0)
+    monkeypatch.setattr(Settings, "_restart", lambda self, *who: restarted.set_result(who))
+    nodeconfig.save(config(tmp_path))
+    await Settings(config(tmp_path), lambda **changes: None).change(change)
+    assert await restarted == (manager, agent)
