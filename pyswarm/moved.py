@@ -16,6 +16,8 @@ from typing import Any
 MOVED: Mapping[str, str] = {
     "manager.control.validate": "pyswarm.validate",
     "manager.rest": "engine_api",
+    "node_agent.runtime.capabilities": "pyswarm.capabilities",
+    "node_agent.runtime.signals": "pyswarm.signals",
     "pyswarm.cli": "cli",
     "pyswarm.daemon": "cli.machine.initializing",
     "pyswarm.disk": "cli.machine.disk",

@@ -6,8 +6,9 @@ from collections.abc import Collection, Sequence
 from typing import Any
 
 from node_agent.ports import ExecRequest
-from node_agent.runtime import capabilities, users
+from node_agent.runtime import users
 from node_agent.runtime.oci_spec.process import capability_sets
+from pyswarm import capabilities
 from pyswarm.errors import Invalid
 
 Json = dict[str, Any]

@@ -15,9 +15,10 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from node_agent.runtime import apparmor, capabilities, seccomp
+from node_agent.runtime import apparmor, seccomp
 from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, DeviceNode, Host
 from node_agent.runtime.oci_spec.process import INFINITY, RLIMITS
+from pyswarm import capabilities
 from pyswarm.errors import MissingProgram
 
 INIT_PROGRAMS = ("/usr/bin/catatonit", "/usr/libexec/podman/catatonit", "/usr/bin/tini-static")

@@ -44,13 +44,13 @@ from node_agent.runtime.execs import Command, Exec, kill_session
 from node_agent.runtime.oci_spec.config import Bundle, build, device_paths
 from node_agent.runtime.oci_spec.resources import limits
 from node_agent.runtime.processes import alive, ends, open_process, read_pid, read_text, readable, start_time
-from node_agent.runtime.signals import signal_number
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import Background
 from pyswarm.errors import Fatal, Invalid, NotFound, Unavailable
 from pyswarm.limits import lacking
 from pyswarm.nodeconfig import CgroupDriver
 from pyswarm.objects import ContainerStats, Task
+from pyswarm.signals import signal_number
 from pyswarm.specs import ContainerSpec
 
 log = logging.getLogger(__name__)

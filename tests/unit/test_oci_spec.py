@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 
 from node_agent.ports import BindMount, ImageConfig, Launch
-from node_agent.runtime import capabilities
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec import config as oci_config
 from node_agent.runtime.oci_spec import context, process
 from node_agent.runtime.oci_spec.context import DeviceNode, Host
-from node_agent.runtime.signals import signal_number
+from pyswarm import capabilities
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.signals import signal_number
 from pyswarm.specs import (
     BlkioDevice,
     ContainerSpec,

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from node_agent.runtime import capabilities
 from node_agent.runtime.seccomp import Machine, Profiles, convert
+from pyswarm import capabilities
 from pyswarm.errors import Invalid
 
 X86 = Machine("x86_64", (6, 1))

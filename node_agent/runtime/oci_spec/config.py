@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from node_agent.ports import Launch
-from node_agent.runtime import capabilities, cgroups
+from node_agent.runtime import cgroups
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, Context, DeviceNode, Host, Json
 from node_agent.runtime.oci_spec.devices import device_entry, device_nodes
@@ -15,6 +15,7 @@ from node_agent.runtime.oci_spec.mounts import mounts_part, root_propagation
 from node_agent.runtime.oci_spec.process import process_part
 from node_agent.runtime.oci_spec.resources import resources_part
 from node_agent.runtime.oci_spec.security import read_security
+from pyswarm import capabilities
 from pyswarm.devices import is_name
 from pyswarm.errors import Invalid
 from pyswarm.specs import ContainerSpec

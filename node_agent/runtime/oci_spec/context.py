@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from node_agent.ports import Launch
-from node_agent.runtime import capabilities
 from node_agent.runtime.cgroups import CgroupLayout
+from pyswarm import capabilities
 from pyswarm.specs import ContainerSpec, ResourceRequirements
 
 Json = dict[str, Any]  # a JSON document's own shape
