@@ -20,6 +20,7 @@ from cli import values
 from cli.app import App, current_app
 from cli.completion import complete
 from cli.lazy import GoCommand
+from cli.signals import handling
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.detaching import DETACH_KEYS, Keys
 from pyswarm.errors import Conflict, Invalid
@@ -119,22 +120,17 @@ async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, 
     if start.stdin:
         typed = (keys or Keys(DETACH_KEYS)) if start.tty else None
         threading.Thread(target=_pump, args=(loop, queue, typed), daemon=True).start()
-    if start.tty:
-        loop.add_signal_handler(signal.SIGWINCH, _resize, queue)
+    resizes = (signal.SIGWINCH,) if start.tty else ()
     code = 0
-    with _raw(start.tty and start.stdin):
-        try:
-            async with contextlib.aclosing(client.exec(_inputs(start, queue))) as messages:
-                async for message in messages:
-                    if message.kind == "exit":
-                        code = int(message.data or b"0")
-                        break
-                    out = sys.stderr.buffer if message.kind == "stderr" else sys.stdout.buffer
-                    out.write(message.data)
-                    out.flush()
-        finally:
-            if start.tty:
-                loop.remove_signal_handler(signal.SIGWINCH)
+    with handling(resizes, lambda _: _resize(queue)), _raw(start.tty and start.stdin):
+        async with contextlib.aclosing(client.exec(_inputs(start, queue))) as messages:
+            async for message in messages:
+                if message.kind == "exit":
+                    code = int(message.data or b"0")
+                    break
+                out = sys.stderr.buffer if message.kind == "stderr" else sys.stdout.buffer
+                out.write(message.data)
+                out.flush()
     if keys is not None and keys.complete:
         raise Conflict("read escape sequence: the command goes on without you")
     return code

@@ -14,7 +14,7 @@ from aiohttp import WSMsgType, web
 
 from pyswarm.client import Client
 from pyswarm.clock import Clock
-from pyswarm.concurrency import end
+from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid, PyswarmError
 from web.auth import Authenticator, Person, Role
 
@@ -89,14 +89,14 @@ class Socket:
         self.response = web.WebSocketResponse(heartbeat=HEARTBEAT, max_msg_size=LARGEST_MESSAGE)
         self._request = request
         self._messages: asyncio.Queue[str | bytes] = asyncio.Queue(64)
-        self._reader: asyncio.Task[None] | None = None
+        self._reading = Background()
         self._gone = False
 
     async def __aenter__(self) -> Socket:
         await self.response.prepare(self._request)
         block = asyncio.current_task()
         assert block is not None, "a handler runs in a task"
-        self._reader = asyncio.create_task(self._read(block))
+        self._reading.start(self._read(block), f"reading {self._request.path}")
         return self
 
     async def _read(self, block: asyncio.Task[Any]) -> None:
@@ -109,8 +109,7 @@ class Socket:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool:
-        assert self._reader is not None, "it was entered"
-        await end(self._reader)
+        await self._reading.end()
         task = asyncio.current_task()
         if isinstance(error, asyncio.CancelledError) and self._gone and task is not None:
             return task.uncancel() == 0

@@ -19,7 +19,7 @@ from pyswarm import explaining
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
-from pyswarm.concurrency import beside, end
+from pyswarm.concurrency import Background, beside
 from pyswarm.convergence import Progress, assess
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
@@ -84,6 +84,7 @@ class Watch:
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
         """Of whom something else may be said by now."""
+        self._background = Background()
         self._following: asyncio.Task[None] | None = None
         self._lost = ""
         self._synced = False
@@ -98,7 +99,7 @@ class Watch:
     def begin(self, patience: float = LINGER) -> None:
         """Somebody is about to look, within `patience` seconds."""
         if self._following is None:
-            self._following = asyncio.create_task(self._follow())
+            self._following = self._background.start(self._follow(), "following events")
             asyncio.get_running_loop().call_later(patience, self._rest)
 
     async def messages(self) -> AsyncGenerator[dict[str, Any]]:
@@ -133,7 +134,7 @@ class Watch:
         self._forget()
 
     async def close(self) -> None:
-        await end(self._following)
+        await self._background.end()
 
     def _message(self, viewer: Viewer) -> dict[str, Any]:
         """What the viewer has not been told, which counts as told from now on."""

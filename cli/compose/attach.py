@@ -6,9 +6,8 @@ The first Ctrl-C (or SIGTERM) stops the services as `compose stop` does, the sec
 from __future__ import annotations
 
 import asyncio
-import signal
-from collections.abc import Coroutine, Sequence
-from typing import Any, Literal
+from collections.abc import Awaitable, Sequence
+from typing import Literal
 
 import click
 
@@ -17,14 +16,14 @@ from cli.compose.services import halt
 from cli.compose.session import Scope, coloured
 from cli.compose.state import Container, containers, exit_code, short_name, slots, stage
 from cli.compose.wait import NotStarted, ill, obstacles, signal_tasks, standing
+from cli.signals import INTERRUPTS, handling
 from pyswarm.api import LogsRequest
-from pyswarm.concurrency import beside, end, first_result, until_first
-from pyswarm.objects import alive
+from pyswarm.concurrency import beside, first_result, until_first
+from pyswarm.objects import Service, alive
 
 INTERRUPTED = 130
 MARGIN = 1.0
 """Seconds that a node's clock may be behind ours, for "what was logged since we began"."""
-_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 class Foreground:
@@ -64,38 +63,32 @@ class Foreground:
         """The container whose end made the others stop."""
         self._ill = ill(scope.tasks)
 
-    async def run(self, beside: Coroutine[Any, Any, None] | None = None) -> int:
-        """Show and wait; `beside` runs meanwhile, and everything ends with its failure."""
-        loop = asyncio.get_running_loop()
-        for number in _SIGNALS:
-            loop.add_signal_handler(number, self._interrupt)
-        services = [each for each in self._scope.services if each.id in self._ids]
-        shown = [each for each in services if short_name(each) in self._shown]
-        if shown:
-            names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
-            click.echo(f"Attaching to {', '.join(names)}")
+    async def run(self, *works: Awaitable[None]) -> int:
+        """Show and wait. `works` run meanwhile, even with no container left; everything ends with their failure."""
+        shown = [each for each in self._services() if short_name(each) in self._shown]
         printer = Printer(shown, apart=True, **self._options)
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
-        following = Following(self._scope.client, request, printer.write) if shown else None
-        work = asyncio.create_task(beside) if beside is not None else None
-        try:
-            await self._watch(following, work)
-            if following is not None:
-                await following.drain(1.2)
-            return self._code()
-        finally:
-            await end(work)
-            if following is not None:
-                await following.close()
-            for number in _SIGNALS:
-                loop.remove_signal_handler(number)
+        log = Following(self._scope.client, request, printer.write)
+        with handling(INTERRUPTS, lambda _: self._interrupt()):
+            if shown:
+                names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
+                click.echo(f"Attaching to {', '.join(names)}")
+            following = [log.follow()] if shown else []
+            async with beside(*following, *works) as running:
+                await self._watch(running, stay=bool(works))
+                if shown:
+                    await log.drain(1.2)
+                return self._code()
+
+    def _services(self) -> list[Service]:
+        return [each for each in self._scope.services if each.id in self._ids]
 
     def _interrupt(self) -> None:
         self._interrupts += 1
         self._pressed.set()
 
-    async def _watch(self, following: Following | None, work: asyncio.Task[None] | None) -> None:
-        """Return when every container has ended for good, or has been stopped."""
+    async def _watch(self, running: Sequence[asyncio.Future[None]], *, stay: bool) -> None:
+        """Return when every container has ended for good (unless this is to `stay`), or has been stopped."""
         while True:
             await self._scope.refresh()
             if self._interrupts:
@@ -103,16 +96,15 @@ class Foreground:
                 await self._stop()
                 return
             over = self._look()
-            if self._aborts():
+            if self._first is not None:
                 click.echo("Aborting on container exit...", err=True)
                 await self._stop()
                 return
-            if over and work is None:
+            if over and not stay:
                 return
-            if following is not None and (error := following.failed()) is not None:
-                raise error
-            if work is not None and work.done():
-                work.result()
+            for work in running:
+                if work.done():
+                    work.result()
             await self._tick()
 
     async def _tick(self) -> None:
@@ -121,7 +113,7 @@ class Foreground:
 
     def _look(self) -> bool:
         """Say which containers have ended since the last look; whether all have. Raises NotStarted."""
-        services = [each for each in self._scope.services if each.id in self._ids]
+        services = self._services()
         mine = containers(services, self._scope.tasks)
         for each in mine:
             if each.task.id in self._codes or alive(each.task.status.state):
@@ -145,12 +137,9 @@ class Foreground:
         """Whether the end of this container is one that makes the others stop."""
         return self._abort == "exit" or (self._abort == "failure" and exit_code(each.task) != 0)
 
-    def _aborts(self) -> bool:
-        return bool(self._abort) and self._first is not None
-
     async def _stop(self) -> None:
         """Stop everything; kill it when Ctrl-C comes again."""
-        services = [each for each in self._scope.services if each.id in self._ids]
+        services = self._services()
         before = self._interrupts
         async with beside(halt(self._scope, services, self._grace)) as (stopping,):
             while not stopping.done():

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import click
 
 from cli.app import warn
@@ -11,9 +9,6 @@ from cli.compose.files import Settings, explained, loaded, remember, settings, s
 from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup
 from pyswarm.errors import Invalid
-
-if TYPE_CHECKING:
-    pass
 
 _UP, _LOOK, _RUN = "cli.compose.up", "cli.compose.look", "cli.compose.run"
 _IMAGES = "cli.compose.images"

@@ -17,7 +17,6 @@ from cli.compose.session import ComposeCommand, Scope, coloured, in_project
 from cli.compose.state import colour, containers, is_one_off, short_name
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
-from pyswarm.concurrency import end
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.log_position import Position
 from pyswarm.objects import Service
@@ -80,14 +79,14 @@ class Printer:
 
 
 class Following:
-    """The log of some services while they run, on a task of its own; a manager that goes is asked again."""
+    """The log of some services while they run; a manager that goes is asked again."""
 
     def __init__(self, client: Client, request: LogsRequest, write: Callable[[LogMessage], None]) -> None:
         self._client, self._request, self._write = client, request, write
         self._lines = 0
-        self._task = asyncio.create_task(self._follow())
 
-    async def _follow(self) -> None:
+    async def follow(self) -> None:
+        """Write its lines until this is cancelled."""
         position = Position(self._request)
         while True:
             with suppress(Unavailable):
@@ -104,15 +103,6 @@ class Following:
             await asyncio.sleep(QUIET)
             if self._lines == before:
                 return
-
-    async def close(self) -> None:
-        await end(self._task)
-
-    def failed(self) -> BaseException | None:
-        """What ended it, if anything did."""
-        if self._task.done() and not self._task.cancelled():
-            return self._task.exception()
-        return None
 
 
 @click.command(cls=ComposeCommand)

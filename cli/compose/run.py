@@ -28,6 +28,7 @@ from cli.compose.services import bring, request
 from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
+from cli.signals import INTERRUPTS, handling
 from pyswarm import nodes
 from pyswarm.api import ExecStart
 from pyswarm.concurrency import Background, beside, until_first
@@ -329,13 +330,11 @@ class _Foreground:
     async def run(self, *, remove: bool) -> int:
         """The command's exit code. The container goes with `remove`, and when it never came to life. The first
         SIGINT or SIGTERM is passed on to the command, the second one kills it."""
-        loop = asyncio.get_running_loop()
-        work = asyncio.ensure_future(self._work())
-        for number in (signal.SIGINT, signal.SIGTERM):
-            loop.add_signal_handler(number, self._interrupted, number, work)
         ended = False
         try:
-            code = int(await work)
+            async with beside(self._work()) as (work,):
+                with handling(INTERRUPTS, lambda number: self._interrupted(number, work)):
+                    code = await work
             ended = True
             return code
         except _LeftToItselfError:
@@ -348,19 +347,17 @@ class _Foreground:
                 raise
             return 128 + signal.SIGINT
         finally:
-            for number in (signal.SIGINT, signal.SIGTERM):
-                loop.remove_signal_handler(number)
             await self._sending.end()
             if remove or not ended:
                 with contextlib.suppress(NotFound):
                     await self._scope.client.remove("service", self._made.id)
 
-    def _interrupted(self, number: int, work: asyncio.Future[int]) -> None:
+    def _interrupted(self, number: signal.Signals, work: asyncio.Future[int]) -> None:
         self._interrupts += 1
         if self._task is None or self._interrupts > 1:
             work.cancel()
             return
-        asked = Kill(task=self._task.id, signal=signal.Signals(number).name)
+        asked = Kill(task=self._task.id, signal=number.name)
         self._sending.start(nodes.ask(self._scope.client, asked, node=self._task.node_id))
 
     async def _work(self) -> int:
@@ -452,20 +449,14 @@ async def attach_command(
         rows=size.lines if tty else 0,
         cols=size.columns if tty else 0,
     )
-    loop = asyncio.get_running_loop()
     sending = Background()
 
-    def proxy(number: int) -> None:
-        asked = Kill(task=task.id, signal=signal.Signals(number).name)
+    def proxy(number: signal.Signals) -> None:
+        asked = Kill(task=task.id, signal=number.name)
         sending.start(nodes.ask(scope.client, asked, node=task.node_id))
 
-    if sig_proxy:
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-            loop.add_signal_handler(number, proxy, number)
     try:
-        return await attach(scope.client, start, Keys(detach_keys))
+        with handling((*INTERRUPTS, signal.SIGHUP) if sig_proxy else (), proxy):
+            return await attach(scope.client, start, Keys(detach_keys))
     finally:
-        if sig_proxy:
-            for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-                loop.remove_signal_handler(number)
         await sending.end()

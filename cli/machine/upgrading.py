@@ -15,6 +15,7 @@ from cli.machine import older
 from cli.machine.packages import Packages
 from node_agent.program import packing
 from pyswarm.clock import Clock
+from pyswarm.concurrency import beside
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.node_commands import DescribeProgram, Judge, TakePackage
 from pyswarm.node_commands import Upgrade as Install
@@ -105,12 +106,13 @@ class Upgrade:
                 )
         steps: list[Step] = []
         refused: list[str] = []
-        for found in asyncio.as_completed(map(self._prepared, old)):
-            step = await found
-            if isinstance(step, Step):
-                steps.append(step)
-            else:
-                refused.append(step)
+        async with beside(*map(self._prepared, old)) as preparing:
+            for found in asyncio.as_completed(preparing):
+                step = await found
+                if isinstance(step, Step):
+                    steps.append(step)
+                else:
+                    refused.append(step)
         if refused:
             raise Invalid("nothing was changed, since not every node can take it:\n  " + "\n  ".join(refused))
         return sorted(steps, key=lambda step: old.index(step.node))

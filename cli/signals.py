@@ -1,0 +1,23 @@
+"""Signals to this process, heard by its event loop for a while."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager
+from signal import SIGINT, SIGTERM, Signals
+
+INTERRUPTS = (SIGINT, SIGTERM)
+
+
+@contextmanager
+def handling(signals: Sequence[Signals], handler: Callable[[Signals], None]) -> Generator[None]:
+    """While the block runs, these signals go to `handler`."""
+    loop = asyncio.get_running_loop()
+    for each in signals:
+        loop.add_signal_handler(each, handler, each)
+    try:
+        yield
+    finally:
+        for each in signals:
+            loop.remove_signal_handler(each)
