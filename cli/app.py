@@ -191,32 +191,26 @@ def _target(addresses: str) -> str:
 
 
 def connected(
-    command: Callable[Concatenate[App, Client, P], Awaitable[None]],
+    command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
-    """Turn a coroutine of (app, client, options...) into a click callback."""
+    """Turn a coroutine of (client, options...) into a click callback."""
     return _callback(command, App.run)
 
 
 def looking(
-    command: Callable[Concatenate[App, Client, P], Awaitable[None]],
+    command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
     """The same for a command that only looks: see `App.run_at_once`."""
     return _callback(command, App.run_at_once)
 
 
 def _callback(
-    command: Callable[Concatenate[App, Client, P], Awaitable[None]],
+    command: Callable[Concatenate[Client, P], Awaitable[None]],
     run: Callable[[App, Callable[[Client], Awaitable[None]]], None],
 ) -> Callable[P, None]:
     @functools.wraps(command)
     def callback(*args: P.args, **kwargs: P.kwargs) -> None:
-        app = click.get_current_context().find_object(App)
-        assert app is not None, "main() puts it there"
-
-        async def work(client: Client) -> None:
-            await command(app, client, *args, **kwargs)
-
-        run(app, work)
+        run(current_app(), lambda client: command(client, *args, **kwargs))
 
     return callback
 

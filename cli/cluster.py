@@ -337,11 +337,10 @@ def leave(force: bool, purge: bool) -> None:
 @click.option("-q", "--quiet", is_flag=True, help="Only display token.")
 @click.option("--rotate", is_flag=True, help="Rotate join token.")
 @connected
-async def join_token(app: App, client: Client, role: str, quiet: bool, rotate: bool) -> None:
+async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
     """Show, or rotate, the token that lets a machine join as a worker or a manager."""
     from pyswarm.api import RotateRequest
 
-    del app
     request = RotateRequest(
         worker_token=rotate and role == "worker", manager_token=rotate and role == "manager"
     )

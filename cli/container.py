@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import inspection
-from cli.app import App, connected, format_option
+from cli.app import connected, format_option
 from cli.completion import complete
 from cli.compose.state import Container
 from cli.compose.stats import CLEAR, LAYOUT, PAUSE, Shares, figures_row
@@ -90,9 +90,8 @@ _containers = click.argument(
 @_containers
 @click.option("-s", "--signal", default="SIGKILL", show_default=True, help="Signal to send (name or number).")
 @connected
-async def kill(app: App, client: Client, names: tuple[str, ...], signal: str) -> None:
+async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
     """Send a signal to the main process of containers; what ends by it is started anew as its service says."""
-    del app
 
     async def one(ref: str) -> None:
         task = await running_task(client, ref)
@@ -104,18 +103,16 @@ async def kill(app: App, client: Client, names: tuple[str, ...], signal: str) ->
 @click.command(cls=GoCommand)
 @_containers
 @connected
-async def pause(app: App, client: Client, names: tuple[str, ...]) -> None:
+async def pause(client: Client, names: tuple[str, ...]) -> None:
     """Pause all processes within containers. Their service goes on counting them as running."""
-    del app
     await _paused(client, names, True)
 
 
 @click.command(cls=GoCommand)
 @_containers
 @connected
-async def unpause(app: App, client: Client, names: tuple[str, ...]) -> None:
+async def unpause(client: Client, names: tuple[str, ...]) -> None:
     """Unpause all processes within containers."""
-    del app
     await _paused(client, names, False)
 
 
@@ -130,9 +127,8 @@ async def _paused(client: Client, names: Sequence[str], paused: bool) -> None:
 @click.command(cls=GoCommand)
 @click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @connected
-async def diff(app: App, client: Client, name: str) -> None:
+async def diff(client: Client, name: str) -> None:
     """Inspect changes to files or directories on a container's filesystem: A added, C changed, D deleted."""
-    del app
     task = await running_task(client, name)
     for change in await nodes.ask(client, Changes(task=task.id), node=task.node_id):
         click.echo(f"{'CAD'[change['Kind']]} {change['Path']}")
@@ -142,9 +138,8 @@ async def diff(app: App, client: Client, name: str) -> None:
 @click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
 @click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
 @connected
-async def top(app: App, client: Client, name: str, options: tuple[str, ...]) -> None:
+async def top(client: Client, name: str, options: tuple[str, ...]) -> None:
     """Display the running processes of a container, as its node's ps shows them."""
-    del app
     click.echo(await processes(client, await running_task(client, name), shlex.join(options)))
 
 
@@ -167,7 +162,6 @@ async def processes(client: Client, task: Task, options: str = "") -> str:
 @click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 @connected
 async def stats(
-    app: App,
     client: Client,
     names: tuple[str, ...],
     everything: bool,
@@ -176,7 +170,6 @@ async def stats(
     no_trunc: bool,
 ) -> None:
     """Display what containers use of their nodes, the busiest first, live until it is interrupted."""
-    del app
     shares = Shares()
     machines = {each.id: each.description for each in await client.nodes()}
     layout = LAYOUT

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli import contexts
-from cli.app import App, connected, current_app, format_option, inspect_format_option, quiet_option
+from cli.app import connected, current_app, format_option, inspect_format_option, quiet_option
 from cli.inspection import Failures
 from cli.lazy import LazyGroup
 from cli.table import Layout, formatted, inspected, row
@@ -123,7 +123,7 @@ def update(name: str, **options: Any) -> None:
 @click.argument("file", metavar="[FILE|-]", default="")
 @click.option("--user", default="", metavar="USER", help="Whose it is: see `pyswarm user`.")
 @connected
-async def export(app: App, client: Client, name: str, file: str, user: str) -> None:
+async def export(client: Client, name: str, file: str, user: str) -> None:
     """Give somebody access to this cluster from another machine: a file with a client certificate of its own,
     to be read there with `pyswarm context import`. Whoever has the file can do what the user may; one without a user
     can do everything."""

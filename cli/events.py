@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import values
-from cli.app import App, connected, filter_option
+from cli.app import connected, current_app, filter_option
 from cli.lazy import GoCommand
 from cli.table import executed, parsed
 from pyswarm.api import EventMessage
@@ -87,12 +87,11 @@ def line(event: EventMessage) -> str:
 @click.option("--since", default="", help="Not before this time; kept events only.")
 @click.option("--until", default="", help="Stop at this time.")
 @connected
-async def events(
-    app: App, client: Client, filters: tuple[str, ...], format: str, since: str, until: str
-) -> None:
+async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
     """Get real time events from the cluster."""
     from pyswarm.client import ending
 
+    app = current_app()
     template = parsed("{{json .}}" if format == "json" else format) if format else None
     now = app.now()
     first, last = moment(since, now), moment(until, now)

@@ -13,8 +13,8 @@ import click
 
 from cli import credentials, inspection, pruning, values
 from cli.app import (
-    App,
     connected,
+    current_app,
     filter_option,
     format_option,
     inspect_format_option,
@@ -185,7 +185,6 @@ def image_rows(found: Sequence[tuple[str, Mapping[str, Any]]], now: float, full:
 @all_nodes_option
 @looking
 async def list_images(
-    app: App,
     client: Client,
     repository: str,
     everything: bool,
@@ -198,6 +197,7 @@ async def list_images(
     all_nodes: bool,
 ) -> None:
     """List images."""
+    app = current_app()
     pairs = values.filters(filters)
     if repository:
         pairs.append(("reference", repository))
@@ -223,9 +223,8 @@ async def list_images(
 @refused_option("--platform", why=ONE_PLATFORM)
 @node_option
 @connected
-async def inspect(app: App, client: Client, names: tuple[str, ...], format: str, node: str) -> None:
+async def inspect(client: Client, names: tuple[str, ...], format: str, node: str) -> None:
     """Display detailed information on one or more images."""
-    del app
     target = await nodes.chosen(client, node)
 
     async def fetch(ref: str) -> Struct:
@@ -249,11 +248,8 @@ async def inspect(app: App, client: Client, names: tuple[str, ...], format: str,
 @node_option
 @all_nodes_option
 @connected
-async def pull(
-    app: App, client: Client, name: str, platform: str, quiet: bool, node: str, all_nodes: bool
-) -> None:
+async def pull(client: Client, name: str, platform: str, quiet: bool, node: str, all_nodes: bool) -> None:
     """Download an image from a registry."""
-    del app
     if values.tagged(name) != name:
         click.echo("Using default tag: latest")
     reference = values.tagged(name)
@@ -283,9 +279,8 @@ def _domained(reference: str) -> str:
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
 @node_option
 @connected
-async def push(app: App, client: Client, name: str, quiet: bool, node: str) -> None:
+async def push(client: Client, name: str, quiet: bool, node: str) -> None:
     """Upload an image to a registry."""
-    del app
     reference = values.tagged(name)
     asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
     target = await nodes.chosen(client, node)
@@ -302,9 +297,8 @@ async def push(app: App, client: Client, name: str, quiet: bool, node: str) -> N
 @node_option
 @all_nodes_option
 @connected
-async def tag(app: App, client: Client, source: str, target: str, node: str, all_nodes: bool) -> None:
+async def tag(client: Client, source: str, target: str, node: str, all_nodes: bool) -> None:
     """Create a tag TARGET_IMAGE that refers to SOURCE_IMAGE."""
-    del app
     where = await targets(client, node, all_nodes)
     await _on_each(client, where, TagImage(source=source, target=values.tagged(target)))
 
@@ -318,10 +312,10 @@ async def tag(app: App, client: Client, source: str, target: str, node: str, all
 @all_nodes_option
 @connected
 async def remove(
-    app: App, client: Client, names: tuple[str, ...], force: bool, no_prune: bool, node: str, all_nodes: bool
+    client: Client, names: tuple[str, ...], force: bool, no_prune: bool, node: str, all_nodes: bool
 ) -> None:
     """Remove one or more images."""
-    del app, no_prune
+    del no_prune
     where = await targets(client, node, all_nodes)
     failures = inspection.Failures()
     for name in names:
@@ -342,7 +336,6 @@ async def remove(
 @all_nodes_option
 @connected
 async def prune(
-    app: App,
     client: Client,
     everything: bool,
     filters: tuple[str, ...],
@@ -351,7 +344,9 @@ async def prune(
     all_nodes: bool,
 ) -> None:
     """Remove unused images; what a task on the node uses is never removed."""
-    chosen = pruning.chosen([each for each in filters if not each.startswith("dangling=")], app.now())
+    chosen = pruning.chosen(
+        [each for each in filters if not each.startswith("dangling=")], current_app().now()
+    )
     everything = everything or "dangling=false" in filters
     if not pruning.confirmed(f"{UNUSED if everything else DANGLING}.", force):
         return
@@ -431,7 +426,6 @@ async def wanted_by_services(client: Client) -> list[str]:
 @all_nodes_option
 @connected
 async def build(
-    app: App,
     client: Client,
     path: str,
     add_host: tuple[str, ...],
@@ -457,7 +451,6 @@ async def build(
     **limits: str | tuple[str, ...],
 ) -> None:
     """Build an image from a Dockerfile."""
-    del app
     asked = BuildImage(
         context=path,
         dockerfile=file,

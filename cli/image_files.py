@@ -11,7 +11,7 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 
 from cli import archive, values
-from cli.app import App, connected, format_option, no_trunc_option, quiet_option
+from cli.app import connected, current_app, format_option, no_trunc_option, quiet_option
 from cli.completion import complete_images
 from cli.image import ONE_PLATFORM, all_nodes_option, node_option, targets
 from cli.lazy import GoCommand, needless_option, refused_option
@@ -49,11 +49,11 @@ COMMAND_WIDTH = 45
 @node_option
 @connected
 async def history(
-    app: App, client: Client, name: str, format: str, readable: bool, no_trunc: bool, quiet: bool, node: str
+    client: Client, name: str, format: str, readable: bool, no_trunc: bool, quiet: bool, node: str
 ) -> None:
     """Show the history of an image."""
     steps = await nodes.ask(client, ImageHistory(name=name), node=await nodes.chosen(client, node))
-    shown = [_row(step, app.now(), readable, no_trunc) for step in steps]
+    shown = [_row(step, current_app().now(), readable, no_trunc) for step in steps]
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
 
 
@@ -77,9 +77,8 @@ def _row(step: Mapping[str, Any], now: float, readable: bool, full: bool) -> Str
 @refused_option("--platform", why=ONE_PLATFORM)
 @node_option
 @connected
-async def save(app: App, client: Client, names: tuple[str, ...], output: str | None, node: str) -> None:
+async def save(client: Client, names: tuple[str, ...], output: str | None, node: str) -> None:
     """Save one or more images to a tar archive, as docker's."""
-    del app
     if output is None and sys.stdout.isatty():
         raise Invalid("cannot write an archive to a terminal: use --output or redirect")
     target = await nodes.chosen(client, node)
@@ -123,9 +122,8 @@ def _input(path: str | None) -> Generator[IO[bytes]]:
 @node_option
 @all_nodes_option
 @connected
-async def load(app: App, client: Client, input: str | None, node: str, all_nodes: bool) -> None:
+async def load(client: Client, input: str | None, node: str, all_nodes: bool) -> None:
     """Load images from a tar archive, as docker's, or from standard input."""
-    del app
     if input is None and sys.stdin.isatty():
         raise Invalid("requested load from stdin, but stdin is a terminal: use --input or redirect")
     where = await targets(client, node, all_nodes)
@@ -152,10 +150,9 @@ def _loaded(names: Sequence[str], node: str) -> None:
 @node_option
 @connected
 async def take(
-    app: App, client: Client, source: str, name: str, change: tuple[str, ...], message: str, node: str
+    client: Client, source: str, name: str, change: tuple[str, ...], message: str, node: str
 ) -> None:
     """Import the contents from a tarball (a root file system) to create an image."""
-    del app
     remote = source.startswith(("http://", "https://"))
     asked = ImportImage(
         source=source if remote else "-",

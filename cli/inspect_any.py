@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cli import inspection
-from cli.app import App, connected, inspect_format_option
+from cli.app import connected, inspect_format_option
 from cli.completion import complete
 from cli.lazy import GoCommand, needless_option
 from cli.volume import mountpoint
@@ -32,9 +32,8 @@ KINDS = ("container", "image", "network", "volume", "node", "service", "task", "
 @needless_option("-s", "--size")
 @click.option("--type", "kind", type=click.Choice(KINDS), help="Only objects of this kind.")
 @connected
-async def inspect(app: App, client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
+async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
     """Return low-level information on objects of any kind."""
-    del app
     looks = _looks(client)
     any_kind = {**looks, "task": _both(looks)}
     chosen = [looks[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
@@ -50,9 +49,8 @@ async def inspect(app: App, client: Client, names: tuple[str, ...], format: str,
 @inspect_format_option
 @needless_option("-s", "--size")
 @connected
-async def inspect_container(app: App, client: Client, names: tuple[str, ...], format: str) -> None:
+async def inspect_container(client: Client, names: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more containers."""
-    del app
     look = _looks(client)["container"]
     await inspection.inspect(names, look, lambda found: found, format, strict=True)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import App, connected
+from cli.app import connected, current_app
 from cli.completion import complete
 from cli.lazy import GoCommand
 from pyswarm.api import LogMessage, LogsRequest
@@ -56,7 +56,6 @@ def tail_of(text: str) -> int:
 @click.option("--until", default="", help="Show logs before timestamp or relative time.")
 @connected
 async def logs(
-    app: App,
     client: Client,
     names: tuple[str, ...],
     everything: bool,
@@ -79,7 +78,7 @@ async def logs(
         raise click.UsageError("name services, tasks or stacks, or give --all")
     wanted = pattern(grep)
     services, tasks = await chosen(client, names)
-    now = app.now()
+    now = current_app().now()
     request = LogsRequest(
         services=tuple(each.id for each in services),
         tasks=tuple(each.id for each in tasks),

@@ -9,8 +9,8 @@ import click
 
 from cli import inspection, pruning, values
 from cli.app import (
-    App,
     connected,
+    current_app,
     filter_option,
     format_option,
     inspect_format_option,
@@ -81,7 +81,6 @@ network.add_command(refused("disconnect", ATTACHING))
 @click.option("--subnet", multiple=True, help="Subnet in CIDR format.")
 @connected
 async def create(
-    app: App,
     client: Client,
     name: str,
     attachable: bool,
@@ -101,7 +100,6 @@ async def create(
     subnet: tuple[str, ...],
 ) -> None:
     """Create a network."""
-    del app
     spec = NetworkSpec(
         name=name,
         labels=values.pairs(label),
@@ -188,10 +186,9 @@ def pools(
 @quiet_option("Only display network IDs.")
 @looking
 async def list_networks(
-    app: App, client: Client, filters: tuple[str, ...], format: str, no_trunc: bool, quiet: bool
+    client: Client, filters: tuple[str, ...], format: str, no_trunc: bool, quiet: bool
 ) -> None:
     """List networks."""
-    del app
     found = sorted(
         await client.networks(values.filters(filters)), key=lambda each: human.natural(each.spec.name)
     )
@@ -219,9 +216,8 @@ def _row(found: Network, full: bool) -> Struct:
 @inspect_format_option
 @click.option("-v", "--verbose", is_flag=True, help="Also show services and tasks.")
 @looking
-async def inspect(app: App, client: Client, networks: tuple[str, ...], format: str, verbose: bool) -> None:
+async def inspect(client: Client, networks: tuple[str, ...], format: str, verbose: bool) -> None:
     """Display detailed information on one or more networks."""
-    del app
 
     async def fetch(ref: str) -> Struct:
         found = await client.get(Network, ref)
@@ -242,9 +238,8 @@ def _same(struct: Struct) -> Struct:
 @click.argument("networks", nargs=-1, required=True, shell_complete=complete("network"))
 @click.option("-f", "--force", is_flag=True, help="Do not error if the network does not exist.")
 @connected
-async def remove(app: App, client: Client, networks: tuple[str, ...], force: bool) -> None:
+async def remove(client: Client, networks: tuple[str, ...], force: bool) -> None:
     """Remove one or more networks."""
-    del app
 
     async def one(ref: str) -> None:
         await inspection.unless_gone(client.remove("network", ref), force)
@@ -256,9 +251,9 @@ async def remove(app: App, client: Client, networks: tuple[str, ...], force: boo
 @prune_filter_option
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @connected
-async def prune(app: App, client: Client, filters: tuple[str, ...], force: bool) -> None:
+async def prune(client: Client, filters: tuple[str, ...], force: bool) -> None:
     """Remove all networks that no service and no task uses."""
-    chosen = pruning.chosen(filters, app.now())
+    chosen = pruning.chosen(filters, current_app().now())
     if not pruning.confirmed("all custom networks not used by at least one container.", force):
         return
     failures = inspection.Failures()

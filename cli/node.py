@@ -10,7 +10,6 @@ import click
 
 from cli import inspection, node_settings, pretty, rows, values
 from cli.app import (
-    App,
     connected,
     filter_option,
     format_option,
@@ -52,9 +51,8 @@ def node() -> None:
 @format_option
 @quiet_option()
 @looking
-async def list_nodes(app: App, client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List nodes in the cluster."""
-    del app
     found = await client.nodes(values.filters(filters))
     own = "" if quiet else (await client.info()).node_id
     click.echo(formatted(rows.nodes(found, own), rows.NODES, format, quiet), nl=False)
@@ -69,11 +67,8 @@ async def list_nodes(app: App, client: Client, filters: tuple[str, ...], format:
 @inspect_format_option
 @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
 @looking
-async def inspect(
-    app: App, client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool
-) -> None:
+async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more nodes."""
-    del app
 
     own: dict[str, str] = {}
 
@@ -94,7 +89,6 @@ async def inspect(
 @task_options
 @looking
 async def ps(
-    app: App,
     client: Client,
     nodes: tuple[str, ...],
     filters: tuple[str, ...],
@@ -109,7 +103,7 @@ async def ps(
     if found:
         wanted = [("node", each.id) for each in found]
         tasks = await client.tasks([*wanted, *values.filters(filters)])
-        await show_tasks(app, client, tasks, **shown)
+        await show_tasks(client, tasks, **shown)
     inspection.finish(errors)
 
 
@@ -129,7 +123,6 @@ async def _change(client: Client, ref: str, **changes: Any) -> Node:
 @node_settings.options
 @connected
 async def update(
-    app: App,
     client: Client,
     name: str,
     availability: str | None,
@@ -139,7 +132,6 @@ async def update(
     **own: Any,
 ) -> None:
     """Update a node, and its own settings while it works."""
-    del app
     found = await client.get(Node, name)
     missing = [key for key in label_rm if key not in found.spec.labels]
     if missing:
@@ -203,18 +195,16 @@ async def _give_role(client: Client, name: str, role: str) -> str:
 @node.command()
 @click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
 @connected
-async def promote(app: App, client: Client, nodes: tuple[str, ...]) -> None:
+async def promote(client: Client, nodes: tuple[str, ...]) -> None:
     """Promote one or more nodes to manager in the cluster."""
-    del app
     await _roles(client, nodes, "manager")
 
 
 @node.command()
 @click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
 @connected
-async def demote(app: App, client: Client, nodes: tuple[str, ...]) -> None:
+async def demote(client: Client, nodes: tuple[str, ...]) -> None:
     """Demote one or more nodes from manager in the cluster."""
-    del app
     await _roles(client, nodes, "worker")
 
 
@@ -222,9 +212,8 @@ async def demote(app: App, client: Client, nodes: tuple[str, ...]) -> None:
 @click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
 @click.option("-f", "--force", is_flag=True, help="Force remove a node from the cluster.")
 @connected
-async def remove(app: App, client: Client, nodes: tuple[str, ...], force: bool) -> None:
+async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
     """Remove one or more nodes from the cluster."""
-    del app
 
     async def one(ref: str) -> None:
         await client.remove("node", (await client.get(Node, ref)).id, force=force)

@@ -11,7 +11,15 @@ from typing import TYPE_CHECKING, Generic, Literal, TypeVar
 import click
 
 from cli import inspection, values
-from cli.app import App, connected, filter_option, format_option, inspect_format_option, looking, quiet_option
+from cli.app import (
+    connected,
+    current_app,
+    filter_option,
+    format_option,
+    inspect_format_option,
+    looking,
+    quiet_option,
+)
 from cli.completion import complete
 from cli.lazy import LazyGroup
 from cli.table import Layout, formatted, row
@@ -88,7 +96,6 @@ def _create(noun: Noun[T]) -> click.Command:
     @click.option("--template-driver", default="", help="Template driver.")
     @connected
     async def create(
-        app: App,
         client: Client,
         name: str,
         file: str,
@@ -96,7 +103,6 @@ def _create(noun: Noun[T]) -> click.Command:
         template_driver: str,
         driver: str = "",
     ) -> None:
-        del app
         data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
         if file == "-" and not data:
             raise Invalid(
@@ -114,8 +120,8 @@ def _ls(noun: Noun[T]) -> click.Command:
     @format_option
     @quiet_option()
     @looking
-    async def ls(app: App, client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
-        now = app.now()
+    async def ls(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+        now = current_app().now()
         shown = [_row(each, now) for each in await noun.found(client, filters)]
         click.echo(formatted(shown, noun.layout, format, quiet), nl=False)
 
@@ -148,14 +154,12 @@ def _inspect(noun: Noun[T]) -> click.Command:
     @inspect_format_option
     @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
     @looking
-    async def inspect(
-        app: App, client: Client, names: tuple[str, ...], format: str, human_friendly: bool
-    ) -> None:
+    async def inspect(client: Client, names: tuple[str, ...], format: str, human_friendly: bool) -> None:
         async def fetch(ref: str) -> T:
             return await client.get(noun.cls, ref)
 
         def text(found: T) -> str:
-            return noun.pretty(found, app.now())
+            return noun.pretty(found, current_app().now())
 
         await inspection.inspect(names, fetch, noun.struct, format, text if human_friendly else None)
 
@@ -172,8 +176,7 @@ def _rm(noun: Noun[T]) -> click.Command:
         shell_complete=complete(noun.kind),
     )
     @connected
-    async def rm(app: App, client: Client, names: tuple[str, ...]) -> None:
-        del app
+    async def rm(client: Client, names: tuple[str, ...]) -> None:
         await inspection.remove_all(client, noun.kind, names)
 
     return rm

@@ -10,8 +10,8 @@ import click
 
 from cli import inspection, rows, values
 from cli.app import (
-    App,
     connected,
+    current_app,
     filter_option,
     format_option,
     inspect_format_option,
@@ -48,7 +48,7 @@ def service() -> None:
 
 
 async def converge(
-    app: App, client: Client, ids: Sequence[str], options: Mapping[str, Any], back: bool = False
+    client: Client, ids: Sequence[str], options: Mapping[str, Any], back: bool = False
 ) -> None:
     """Show the services' progress until they have converged, unless `--detach` was given."""
     if options.get("detach"):
@@ -62,7 +62,7 @@ async def converge(
         rolling_back=back,
         quiet=bool(options.get("quiet")),
     )
-    await wait(client, what, app.clock)
+    await wait(client, what, current_app().clock)
 
 
 @service.command("ls")
@@ -70,9 +70,8 @@ async def converge(
 @format_option
 @quiet_option()
 @looking
-async def list_services(app: App, client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+async def list_services(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List services."""
-    del app
     found, counts = await client.counted(values.filters(filters))
     click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
 
@@ -82,7 +81,6 @@ async def list_services(app: App, client: Client, filters: tuple[str, ...], form
 @task_options
 @looking
 async def ps(
-    app: App,
     client: Client,
     services: tuple[str, ...],
     filters: tuple[str, ...],
@@ -97,19 +95,19 @@ async def ps(
     if found:
         wanted = [("service", each.id) for each in found]
         tasks = await client.tasks([*wanted, *values.filters(filters)])
-        await show_tasks(app, client, tasks, **shown)
+        await show_tasks(client, tasks, **shown)
     inspection.finish(errors)
 
 
 async def show_tasks(
-    app: App, client: Client, tasks: Sequence[Any], format: str, no_resolve: bool, no_trunc: bool, quiet: bool
+    client: Client, tasks: Sequence[Any], format: str, no_resolve: bool, no_trunc: bool, quiet: bool
 ) -> None:
     """Print rows of tasks; nodes are asked for only to show their names."""
     nodes = {} if no_resolve or quiet else {node.id: node for node in await client.nodes()}
     shown = rows.tasks(
         tasks,
         nodes,
-        app.now(),
+        current_app().now(),
         resolve=not no_resolve,
         full=no_trunc or quiet,
         indent=not format or format.startswith("table"),
@@ -126,9 +124,7 @@ async def show_tasks(
 @inspect_format_option
 @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
 @looking
-async def inspect(
-    app: App, client: Client, services: tuple[str, ...], format: str, human_friendly: bool
-) -> None:
+async def inspect(client: Client, services: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more services."""
     networks = {network.id: network for network in await client.networks()} if human_friendly else {}
 
@@ -141,7 +137,7 @@ async def inspect(
     def text(found: Service) -> str:
         from cli import pretty
 
-        return pretty.service(found, networks, app.now())
+        return pretty.service(found, networks, current_app().now())
 
     await inspection.inspect(services, fetch, struct, format, text if human_friendly else None)
 
@@ -152,11 +148,11 @@ async def inspect(
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @connected
-async def rollback(app: App, client: Client, name: str, **options: Any) -> None:
+async def rollback(client: Client, name: str, **options: Any) -> None:
     """Revert changes to a service's configuration."""
     changed = await client.rollback(await client.get(Service, name))
     click.echo(name)
-    await converge(app, client, [changed.id], options, back=True)
+    await converge(client, [changed.id], options, back=True)
 
 
 def _scale(text: str) -> tuple[str, int]:
@@ -176,7 +172,7 @@ def _scale(text: str) -> tuple[str, int]:
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @connected
-async def scale(app: App, client: Client, scales: tuple[str, ...], **options: Any) -> None:
+async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
     """Scale one or multiple replicated services."""
     wanted = [_scale(text) for text in scales]
     failures = inspection.Failures()
@@ -186,7 +182,7 @@ async def scale(app: App, client: Client, scales: tuple[str, ...], **options: An
             changed.append(await _scale_one(client, name, count))
             click.echo(f"{name} scaled to {count}")
     if changed:
-        await converge(app, client, changed, options)
+        await converge(client, changed, options)
     failures.finish()
 
 
@@ -205,7 +201,6 @@ async def _scale_one(client: Client, name: str, count: int) -> str:
 @service.command("rm")
 @click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
 @connected
-async def remove(app: App, client: Client, services: tuple[str, ...]) -> None:
+async def remove(client: Client, services: tuple[str, ...]) -> None:
     """Remove one or more services."""
-    del app
     await inspection.remove_all(client, "service", services)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from cli import values
-from cli.app import App, connected, warn
+from cli.app import connected, warn
 from cli.completion import complete
 from cli.lazy import GoCommand
 from cli.service import converge
@@ -40,7 +40,7 @@ BLANK = ServiceSpec(task=TaskSpec(container=ContainerSpec(init=False)))
 @click.argument("image")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
 @connected
-async def create(app: App, client: Client, image: str, **options: Any) -> None:
+async def create(client: Client, image: str, **options: Any) -> None:
     """Create a new service."""
     spec = apply(BLANK, {**options, "image": image}, os.environ)
     if not spec.name:
@@ -50,7 +50,7 @@ async def create(app: App, client: Client, image: str, **options: Any) -> None:
     made = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
     click.echo(made.id)
     _warn_unpinned(made, options)
-    await converge(app, client, [made.id], options)
+    await converge(client, [made.id], options)
 
 
 def _warn_unpinned(made: Service, options: Mapping[str, Any]) -> None:
@@ -71,7 +71,7 @@ def _resolve(options: Mapping[str, Any]) -> str:
 @update_options
 @click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
 @connected
-async def update(app: App, client: Client, name: str, **options: Any) -> None:
+async def update(client: Client, name: str, **options: Any) -> None:
     """Update a service."""
     found = await client.get(Service, name)
     back = bool(options["rollback"])
@@ -93,7 +93,7 @@ async def update(app: App, client: Client, name: str, **options: Any) -> None:
     click.echo(name)
     if options["image"] and not back:
         _warn_unpinned(changed, options)
-    await converge(app, client, [changed.id], options, back)
+    await converge(client, [changed.id], options, back)
 
 
 async def _network_ids(client: Client, options: Mapping[str, Any]) -> dict[str, str]:

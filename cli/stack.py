@@ -11,7 +11,6 @@ import click
 
 from cli import rows, values
 from cli.app import (
-    App,
     connected,
     current_app,
     filter_option,
@@ -177,7 +176,6 @@ def deploy(
     from compose import deployment
 
     specs = specs_of(name, files, env_files, profiles, project_directory, strict)
-    app = current_app()
     request = deployment.request_of(specs, prune=prune, resolve_image=resolve_image)
     if with_registry_auth:
         from cli.service_edit import with_auth
@@ -193,12 +191,12 @@ def deploy(
             warn(await _summary(client, specs, prune))
         if not no_build:
             await build_all(client, specs.builds)
-        await _deploy(app, client, request, options)
+        await _deploy(client, request, options)
 
-    app.run(work)
+    current_app().run(work)
 
 
-async def _deploy(app: App, client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
+async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
     from compose.deployment import waited_for
 
     answer = await client.deploy(request)
@@ -214,7 +212,7 @@ async def _deploy(app: App, client: Client, request: DeployRequest, options: Map
         return
     ids = await waited_for(client, request, answer)
     if ids:
-        await converge(app, client, ids, options)
+        await converge(client, ids, options)
 
 
 async def _warn_of_nodes(client: Client) -> None:
@@ -377,9 +375,8 @@ def config(
 @format_option
 @quiet_option("Only display stack names.")
 @looking
-async def list_stacks(app: App, client: Client, format: str, quiet: bool) -> None:
+async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     """List stacks."""
-    del app
     counts: dict[str, int] = {}
     for each in await client.services([("label", STACK_LABEL)]):
         name = each.spec.labels[STACK_LABEL]
@@ -411,11 +408,8 @@ async def services_of(client: Client, name: str, filters: Sequence[str] = ()) ->
 @format_option
 @quiet_option()
 @looking
-async def services(
-    app: App, client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool
-) -> None:
+async def services(client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List the services in the stack."""
-    del app
     try:
         found = await services_of(client, name, filters)
     except NotFound:
@@ -432,7 +426,6 @@ async def services(
 @task_options
 @looking
 async def ps(
-    app: App,
     client: Client,
     name: str,
     filters: tuple[str, ...],
@@ -445,7 +438,7 @@ async def ps(
     if filters:
         matching = {each.id for each in await client.tasks(values.filters(filters))}
         tasks = tuple(each for each in tasks if each.id in matching)
-    await show_tasks(app, client, tasks, **shown)
+    await show_tasks(client, tasks, **shown)
 
 
 # ------------------------------------------------------------------------------------------- rm
@@ -456,11 +449,8 @@ async def ps(
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @connected
-async def remove(
-    app: App, client: Client, names: tuple[str, ...], detach: bool, timeout: float | None
-) -> None:
+async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
     """Remove one or more stacks, and wait until their tasks have ended."""
-    del app
     for name in names:
         check_name(name)
     removed: list[str] = []

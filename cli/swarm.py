@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import App, connected
+from cli.app import connected
 from cli.lazy import Entry, LazyGroup
 from cli.parameters import DURATION
 from cli.trust import UNLOCK_HINT, external_cas
@@ -66,7 +66,6 @@ def swarm() -> None:
 @click.option("--task-history-limit", type=int, help="Ended tasks kept per slot; negative keeps all.")
 @connected
 async def update(
-    app: App,
     client: Client,
     external_ca: tuple[str, ...],
     max_snapshots: int | None,
@@ -74,7 +73,6 @@ async def update(
     **given: Any,
 ) -> None:
     """Update the settings of the whole cluster."""
-    del app
     _read_page(given)
     names = {"cert_expiry": "node_cert_expiry", "dispatcher_heartbeat": "heartbeat_period"}
     changes = {names.get(flag, flag): value for flag, value in given.items() if value is not None}

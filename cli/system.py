@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli import image, inspection, network, pruning, task
-from cli.app import App, connected, format_option, prune_filter_option
+from cli.app import App, connected, current_app, format_option, prune_filter_option
 from cli.image import DANGLING, UNUSED
 from cli.lazy import Entry, LazyGroup
 from cli.table import Layout, formatted, row
@@ -67,14 +67,14 @@ def system() -> None:
 @click.option("-v", "--verbose", is_flag=True, help="Show each image, container and volume.")
 @click.option("--node", default="", help="One node alone (default: the whole cluster).")
 @connected
-async def df(app: App, client: Client, format: str, verbose: bool, node: str) -> None:
+async def df(client: Client, format: str, verbose: bool, node: str) -> None:
     """Show disk usage, summed over the nodes that answer."""
     chosen = [await nodes.chosen(client, node)] if node else [each.id for each in await nodes.ready(client)]
     answers = [await nodes.ask(client, DiskUse(), node=each) for each in chosen]
     if verbose:
         if format:
             raise Invalid("--format and --verbose exclude each other")
-        await _details(app, client, chosen, answers)
+        await _details(current_app(), client, chosen, answers)
         return
     shown = [_row(title, [answer.get(kind) or {} for answer in answers]) for kind, title in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
@@ -139,10 +139,10 @@ def _row(title: str, found: Sequence[Mapping[str, Any]]) -> Any:
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @connected
 async def prune(
-    app: App, client: Client, everything: bool, volumes: bool, filters: tuple[str, ...], force: bool
+    client: Client, everything: bool, volumes: bool, filters: tuple[str, ...], force: bool
 ) -> None:
     """Remove unused networks and images, on every node."""
-    chosen = pruning.chosen(filters, app.now())
+    chosen = pruning.chosen(filters, current_app().now())
     if volumes and chosen.before is not None:
         raise Invalid(
             'the "until" filter is not supported with --volumes: nobody knows when a volume was last used'

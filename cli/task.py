@@ -12,7 +12,7 @@ import click
 
 from cli import inspection, values
 from cli.app import (
-    App,
+    current_app,
     filter_option,
     format_option,
     inspect_format_option,
@@ -135,7 +135,6 @@ def container_row(
 @click.option("-s", "--size", is_flag=True, help="Display total file sizes.")
 @looking
 async def ps(
-    app: App,
     client: Client,
     everything: bool,
     filters: tuple[str, ...],
@@ -162,7 +161,9 @@ async def ps(
     nodes = {} if quiet else {node.id: node for node in await client.nodes()}
     sizes = await _sizes(client, {task.node_id for task in found}) if size or ".Size" in format else {}
     images = {} if quiet else await _images(client, found)
-    shown = [container_row(task, nodes, networks, app.now(), no_trunc, sizes, images) for task in found]
+    shown = [
+        container_row(task, nodes, networks, current_app().now(), no_trunc, sizes, images) for task in found
+    ]
     layout = replace(CONTAINERS, columns=(*CONTAINERS.columns, "Size")) if size else CONTAINERS
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
@@ -205,23 +206,21 @@ def task() -> None:
 @task_options
 @looking
 async def list_tasks(
-    app: App,
     client: Client,
     filters: tuple[str, ...],
     **shown: Any,
 ) -> None:
     """List the tasks of the cluster."""
     found = await client.tasks(values.filters(filters))
-    await show_tasks(app, client, found, **shown)
+    await show_tasks(client, found, **shown)
 
 
 @task.command()
 @click.argument("tasks", nargs=-1, required=True, shell_complete=complete("task"))
 @inspect_format_option
 @looking
-async def inspect(app: App, client: Client, tasks: tuple[str, ...], format: str) -> None:
+async def inspect(client: Client, tasks: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more tasks."""
-    del app
     networks = {network.id: network for network in await client.networks()}
 
     async def fetch(ref: str) -> Task:

@@ -122,7 +122,6 @@ def shown(rotation: Rotation) -> str:
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @connected
 async def ca(
-    app: App,
     client: Client,
     rotate: bool,
     ca_cert: Path | None,
@@ -133,7 +132,6 @@ async def ca(
     quiet: bool,
 ) -> None:
     """Display the root CA's certificate, or replace it while the cluster works."""
-    del app
     if not rotate:
         given = {
             "--ca-cert": ca_cert,
@@ -213,9 +211,8 @@ async def _follow(client: Client, *, quiet: bool) -> None:
 @click.option("-q", "--quiet", is_flag=True, help="Only display token.")
 @click.option("--rotate", is_flag=True, help="Rotate unlock key.")
 @connected
-async def unlock_key(app: App, client: Client, quiet: bool, rotate: bool) -> None:
+async def unlock_key(client: Client, quiet: bool, rotate: bool) -> None:
     """Show, or rotate, the key that unlocks managers after they were started."""
-    del app
     key = await client.unlock_key(rotate=rotate)
     if not key:
         raise Conflict("no unlock key is set: `pyswarm swarm update --autolock=true` has managers locked")

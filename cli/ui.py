@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli.app import App, connected
+from cli.app import connected, current_app
 from cli.lazy import GoCommand
 from pyswarm.errors import Conflict
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 )
 @click.option("--open/--no-open", "opens", default=True, help="Open the browser, where there is one.")
 @connected
-async def ui(app: App, client: Client, port: int, opens: bool) -> None:
+async def ui(client: Client, port: int, opens: bool) -> None:
     """Open the cluster's web page. It is served to this machine alone, until Ctrl-C."""
     user = (await client.info()).user  # who cannot reach the cluster learns it here
     from aiohttp import web
@@ -39,7 +39,7 @@ async def ui(app: App, client: Client, port: int, opens: bool) -> None:
 
     listening = _listen(port)
     auth = TokenAuth(client, user.name, user.grants) if user else TokenAuth(client, getpass.getuser())
-    page = application(auth, app.clock)
+    page = application(auth, current_app().clock)
     runner = await serving(page)
     ended = asyncio.Event()
     loop = asyncio.get_running_loop()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from cli.app import App, connected
+from cli.app import connected, current_app
 from cli.completion import complete
 from cli.lazy import GoCommand
 from cli.machine import packages
@@ -30,7 +30,6 @@ from pyswarm.client import Client
 )
 @connected
 async def upgrade(
-    app: App,
     client: Client,
     what: tuple[str, ...],
     only: tuple[str, ...],
@@ -45,7 +44,7 @@ async def upgrade(
     has its former version back where the new one does not come up."""
     with tempfile.TemporaryDirectory() as scratch:
         chosen = packages.chosen(what, Path(scratch))
-        run = Upgrade(client, chosen, app.clock, click.echo, timeout)
+        run = Upgrade(client, chosen, current_app().clock, click.echo, timeout)
         steps = await run.plan(only, again=force)
         if not steps:
             click.echo(f"Every node has {chosen.version}.")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import App, connected, current_app, format_option, quiet_option
+from cli.app import connected, current_app, format_option, quiet_option
 from cli.inspection import Failures
 from cli.lazy import LazyGroup
 from cli.table import Layout, formatted, row
@@ -77,11 +77,10 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
 @_role_option("All roles from now on: see `pyswarm user create --help`.")
 @click.option("--revoke", is_flag=True, help="End all of their contexts and sessions.")
 @connected
-async def update(app: App, client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
+async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
     """Change what a user may do. It counts at once, in contexts and sessions that there are too."""
     from pyswarm.api import SaveUserRequest
 
-    del app
     if not roles and not revoke:
         raise click.UsageError("say what to change: --role or --revoke")
     click.echo((await client.save_user(SaveUserRequest(name=name, grants=grants(roles), renew=revoke))).name)
@@ -91,9 +90,9 @@ async def update(app: App, client: Client, name: str, roles: tuple[str, ...], re
 @format_option
 @quiet_option("Only display names.")
 @connected
-async def list_users(app: App, client: Client, format: str, quiet: bool) -> None:
+async def list_users(client: Client, format: str, quiet: bool) -> None:
     """List users."""
-    now = app.now()
+    now = current_app().now()
     shown = [
         row(ID=each.id, Name=each.name, Roles=written(each.grants), CreatedAt=human.ago(each.created_at, now))
         for each in await client.users()
@@ -104,9 +103,8 @@ async def list_users(app: App, client: Client, format: str, quiet: bool) -> None
 @user.command("rm")
 @click.argument("names", nargs=-1, required=True, metavar="USER...")
 @connected
-async def remove(app: App, client: Client, names: tuple[str, ...]) -> None:
+async def remove(client: Client, names: tuple[str, ...]) -> None:
     """Remove one or more users. Their contexts and sessions end at once."""
-    del app
     failures = Failures()
     for name in names:
         with failures.kept():

@@ -11,6 +11,7 @@ from cli import inspection, pruning, values
 from cli.app import (
     App,
     connected,
+    current_app,
     filter_option,
     format_option,
     inspect_format_option,
@@ -84,7 +85,6 @@ def _cluster_volumes(command: Any) -> Any:
 @click.option("-o", "--opt", multiple=True, help="Driver specific options (key=value).")
 @connected
 async def create(
-    app: App,
     client: Client,
     name: str,
     driver: str,
@@ -93,7 +93,6 @@ async def create(
     opt: tuple[str, ...],
 ) -> None:
     """Create a volume; one that is there already is taken for it."""
-    del app
     if name and named:
         raise Invalid(
             "conflicting options: cannot specify a volume-name through both --name and as a positional arg"
@@ -123,7 +122,7 @@ async def mountpoint(client: Client) -> str:
 @quiet_option("Only display volume names.")
 @refused_option("--cluster", why=NO_CSI, flag=True)
 @connected
-async def list_volumes(app: App, client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List volumes, each copy of them with its node, its size and who wrote to it last."""
     found = sorted(
         await client.volumes(values.filters(filters)), key=lambda each: human.natural(each.spec.name)
@@ -142,7 +141,7 @@ async def list_volumes(app: App, client: Client, filters: tuple[str, ...], forma
             Status="N/A",
             Group="N/A",
             Availability="N/A",
-            **_copy(app, each, copy),
+            **_copy(current_app(), each, copy),
         )
         for each in found
         for copy in [copy for copy in copies if copy.volume == each.spec.name] or [None]
@@ -170,9 +169,8 @@ def _copy(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
 @click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
 @inspect_format_option
 @connected
-async def inspect(app: App, client: Client, volumes: tuple[str, ...], format: str) -> None:
+async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more volumes."""
-    del app
     base = await mountpoint(client)
     copies = await copies_of(client, volumes)
 
@@ -193,7 +191,7 @@ async def inspect(app: App, client: Client, volumes: tuple[str, ...], format: st
 )
 @refused_option("--availability", why=NO_CSI)
 @connected
-async def update(app: App, client: Client, ref: str, node: str | None) -> None:
+async def update(client: Client, ref: str, node: str | None) -> None:
     """Say on which node a volume's data is.
 
     The tasks that mount it run there and leave other nodes; what waits for the node that had it waits no more.
@@ -205,7 +203,7 @@ async def update(app: App, client: Client, ref: str, node: str | None) -> None:
     found = await client.bind(before, node)
     if found.node_id not in ("", before.node_id):
         there = [copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id]
-        warn(f"{found.spec.name}: {_begins(app, found, there[0] if there else None)}")
+        warn(f"{found.spec.name}: {_begins(current_app(), found, there[0] if there else None)}")
     click.echo(found.spec.name)
 
 
@@ -231,13 +229,12 @@ def _last_written(app: App, copy: Copy) -> str:
 @click.argument("node", metavar="NODE", shell_complete=complete("node"))
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is there.")
 @connected
-async def move(app: App, client: Client, ref: str, node: str, detach: bool) -> None:
+async def move(client: Client, ref: str, node: str, detach: bool) -> None:
     """Move a volume to another node, with its data.
 
     They are copied while the services that have the volume run; these are stopped for the rest alone, and start on the
     other node. Volumes that the same services have besides come along.
     """
-    del app
     await _arrival(client, await client.move(await client.get(Volume, ref), node), detach=detach)
 
 
@@ -251,13 +248,12 @@ async def _arrival(client: Client, found: Volume, *, detach: bool) -> None:
 @volume.command("backup")
 @click.argument("refs", metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume"))
 @connected
-async def back_up(app: App, client: Client, refs: tuple[str, ...]) -> None:
+async def back_up(client: Client, refs: tuple[str, ...]) -> None:
     """Back up volumes now, to where their `x-pyswarm: {backup: ...}` says.
 
     The services go on, but for the moment that a backup is of. Besides, volumes are backed up by themselves as often as
     that says.
     """
-    del app
     failures = inspection.Failures()
     for ref in refs:
         with failures.kept():
@@ -272,13 +268,12 @@ async def back_up(app: App, client: Client, refs: tuple[str, ...]) -> None:
 @click.option("--node", default="", metavar="NODE", help="Node to restore it on; its home by default.")
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is there.")
 @connected
-async def restore(app: App, client: Client, ref: str, snapshot: str, node: str, detach: bool) -> None:
+async def restore(client: Client, ref: str, snapshot: str, node: str, detach: bool) -> None:
     """Go back to a backup of a volume.
 
     Its services go on until the backup has come, and start again on it. What the volume held is kept as a volume of
     its own.
     """
-    del app
     found = await client.restore(await client.get(Volume, ref), snapshot, node)
     await _arrival(client, found, detach=detach)
 
@@ -287,8 +282,10 @@ async def restore(app: App, client: Client, ref: str, snapshot: str, node: str, 
 @click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
 @click.option("-f", "--force", is_flag=True, help="Force the removal of one or more volumes.")
 @connected
-async def remove(app: App, client: Client, volumes: tuple[str, ...], force: bool) -> None:
+async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
     """Remove one or more volumes, and their data on every node."""
+
+    app = current_app()
 
     async def one(ref: str) -> None:
         try:
@@ -313,10 +310,12 @@ async def remove(app: App, client: Client, volumes: tuple[str, ...], force: bool
 @prune_filter_option
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @connected
-async def prune(app: App, client: Client, everything: bool, filters: tuple[str, ...], force: bool) -> None:
+async def prune(client: Client, everything: bool, filters: tuple[str, ...], force: bool) -> None:
     """Remove volumes that nothing uses, on every node."""
     everything = everything or any(each in ("all=1", "all=true") for each in filters)
-    chosen = pruning.chosen([each for each in filters if not each.startswith("all=")], app.now(), until=False)
+    chosen = pruning.chosen(
+        [each for each in filters if not each.startswith("all=")], current_app().now(), until=False
+    )
     kind = "all" if everything else "anonymous"
     if not pruning.confirmed(f"{kind} local volumes not used by at least one container.", force):
         return

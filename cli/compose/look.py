@@ -24,7 +24,6 @@ from pyswarm.objects import Service, Task, alive
 from pyswarm.specs import STACK_LABEL, PortConfig
 
 if TYPE_CHECKING:
-    from cli.app import App
     from pyswarm.client import Client
 
 CONTAINERS = Layout(
@@ -168,10 +167,9 @@ def summary(states: Sequence[str]) -> str:
 @quiet_option("Only display project names.")
 @connected
 async def list_projects(
-    app: App, client: Client, everything: bool, filters: tuple[str, ...], format: str, quiet: bool
+    client: Client, everything: bool, filters: tuple[str, ...], format: str, quiet: bool
 ) -> None:
     """List running compose projects."""
-    del app
     parts: list[str] = []
     for text in filters:
         key, _, value = text.partition("=")
