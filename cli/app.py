@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 import click
 
+from cli.lazy import option_set
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, Untrusted
 
 if TYPE_CHECKING:
@@ -251,17 +252,14 @@ def quiet_option(help: str = "Only display IDs.") -> Callable[[Callable[..., Any
     return click.option("-q", "--quiet", is_flag=True, help=help)
 
 
-def task_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """What every list of tasks takes: filters, and how the rows are shown (see `service.show_tasks`)."""
-    for option in (
-        quiet_option("Only display task IDs."),
-        no_trunc_option,
-        click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names."),
-        format_option,
-        filter_option,
-    ):
-        command = option(command)
-    return command
+task_options = option_set(
+    filter_option,
+    format_option,
+    click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names."),
+    no_trunc_option,
+    quiet_option("Only display task IDs."),
+)
+"""What every list of tasks takes: filters, and how the rows are shown (see `service.show_tasks`)."""
 
 
 def _check_disk(state: Path) -> None:

@@ -10,7 +10,7 @@ import click
 
 from cli import values
 from cli.app import App, connected, current_app, warn
-from cli.lazy import GoCommand
+from cli.lazy import GoCommand, option_set
 from cli.parameters import DURATION
 from cli.table import executed, inspected, parsed
 from pyswarm import __version__, human
@@ -47,109 +47,105 @@ def join_hint(role: str, token: str, address: str) -> str:
     return JOIN_HINT.format(role=role, token=token, address=address, way=source.way())
 
 
-def init_options(command: Any) -> Any:
-    """The flags of `init`, Swarm's first."""
-    option = click.option
-    flags = [
-        option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
-        option(
-            "--autolock",
-            is_flag=True,
-            help="Lock the managers' keys: after a start they want the unlock key.",
-        ),
-        option("--availability", type=click.Choice(("active", "pause", "drain")), default="active"),
-        option(
-            "--cert-expiry",
-            type=DURATION,
-            default="2160h",
-            show_default=True,
-            help="Validity of node certificates.",
-        ),
-        option("--data-path-addr", default="", help="Address or interface for data path traffic."),
-        option("--data-path-port", type=click.IntRange(1024, 49151), default=4789, show_default=True),
-        option("--default-addr-pool", multiple=True, help="Default address pool in CIDR format."),
-        option("--default-addr-pool-mask-length", type=click.IntRange(1, 32), default=24, show_default=True),
-        option("--dispatcher-heartbeat", type=DURATION, default="1s", show_default=True),
-        option(
-            "--force-new-cluster",
-            is_flag=True,
-            help="Make this manager the only one, with the state that it has.",
-        ),
-        option(
-            "--external-ca",
-            multiple=True,
-            help="Who signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
-        ),
-        option("--max-snapshots", type=int, default=0, help="Number of additional Raft snapshots to retain."),
-        option(
-            "--snapshot-interval",
-            type=int,
-            default=10_000,
-            show_default=True,
-            help="Number of log entries between Raft snapshots.",
-        ),
-        option(
-            "--docker-swarm",
-            is_flag=True,
-            help="Let Docker's clients leave the swarm, with all in it, and start a new one: for test machines.",
-        ),
-        option("--label", multiple=True, help="Labels of this node (key=value)."),
-        option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377)."),
-        option(
-            "--task-history-limit", type=int, default=5, show_default=True, help="Ended tasks kept per slot."
-        ),
-        option("--state-dir", "state", default="", metavar="DIR", help="Where this node keeps its state."),
-        option(
-            "--run-dir",
-            "run",
-            default="",
-            metavar="DIR",
-            help="Where this node keeps what a reboot may lose.",
-        ),
-        option(
-            "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
-        ),
-        option("--cgroup-driver", **CGROUP_DRIVER),
-        option("--link-prefix", default="ps", hidden=True),
-        option("--insecure-registry", multiple=True, help="Registry to use without TLS (host[:port])."),
-        option("--generic-resource", multiple=True, help="Resource of this node (kind=value)."),
-        option("--log-format", type=click.Choice(("text", "json")), default="text", hidden=True),
-    ]
-    for flag in reversed(flags):
-        command = flag(command)
-    return port_options(command)
+init_options = option_set(
+    click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
+    click.option(
+        "--autolock",
+        is_flag=True,
+        help="Lock the managers' keys: after a start they want the unlock key.",
+    ),
+    click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active"),
+    click.option(
+        "--cert-expiry",
+        type=DURATION,
+        default="2160h",
+        show_default=True,
+        help="Validity of node certificates.",
+    ),
+    click.option("--data-path-addr", default="", help="Address or interface for data path traffic."),
+    click.option("--data-path-port", type=click.IntRange(1024, 49151), default=4789, show_default=True),
+    click.option("--default-addr-pool", multiple=True, help="Default address pool in CIDR format."),
+    click.option(
+        "--default-addr-pool-mask-length", type=click.IntRange(1, 32), default=24, show_default=True
+    ),
+    click.option("--dispatcher-heartbeat", type=DURATION, default="1s", show_default=True),
+    click.option(
+        "--force-new-cluster",
+        is_flag=True,
+        help="Make this manager the only one, with the state that it has.",
+    ),
+    click.option(
+        "--external-ca",
+        multiple=True,
+        help="Who signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
+    ),
+    click.option(
+        "--max-snapshots", type=int, default=0, help="Number of additional Raft snapshots to retain."
+    ),
+    click.option(
+        "--snapshot-interval",
+        type=int,
+        default=10_000,
+        show_default=True,
+        help="Number of log entries between Raft snapshots.",
+    ),
+    click.option(
+        "--docker-swarm",
+        is_flag=True,
+        help="Let Docker's clients leave the swarm, with all in it, and start a new one: for test machines.",
+    ),
+    click.option("--label", multiple=True, help="Labels of this node (key=value)."),
+    click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377)."),
+    click.option(
+        "--task-history-limit", type=int, default=5, show_default=True, help="Ended tasks kept per slot."
+    ),
+    click.option("--state-dir", "state", default="", metavar="DIR", help="Where this node keeps its state."),
+    click.option(
+        "--run-dir",
+        "run",
+        default="",
+        metavar="DIR",
+        help="Where this node keeps what a reboot may lose.",
+    ),
+    click.option(
+        "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
+    ),
+    click.option("--cgroup-driver", **CGROUP_DRIVER),
+    click.option("--link-prefix", default="ps", hidden=True),
+    click.option("--insecure-registry", multiple=True, help="Registry to use without TLS (host[:port])."),
+    click.option("--generic-resource", multiple=True, help="Resource of this node (kind=value)."),
+    click.option("--log-format", type=click.Choice(("text", "json")), default="text", hidden=True),
+)
+"""The flags of `init`, Swarm's first."""
 
 
-def port_options(command: Any) -> Any:
-    """The flags for where a manager listens."""
-    numbers = click.IntRange(1, 65535)
-    flags = [
-        click.option(
-            "--api-port", type=numbers, default=2378, show_default=True, help="Port of the managers' API."
-        ),
-        click.option("--etcd-client-port", type=numbers, default=2379, show_default=True),
-        click.option("--etcd-peer-port", type=numbers, default=2380, show_default=True),
-        click.option("--join-port", type=numbers, default=2377, hidden=True),
-        click.option(
-            "--metrics-addr",
-            default="",
-            metavar="IP[:PORT]",
-            help="Serve Prometheus metrics there, as dockerd does (port 9323), while this node is a manager.",
-        ),
-        click.option(
-            "--docker-addr",
-            default="",
-            metavar="IP[:PORT]",
-            help="Serve Docker's clients there over mutual TLS (port 2376), while this node is a manager.",
-        ),
-    ]
-    for flag in reversed(flags):
-        command = flag(command)
-    return command
+_PORT = click.IntRange(1, 65535)
+port_options = option_set(
+    click.option(
+        "--api-port", type=_PORT, default=2378, show_default=True, help="Port of the managers' API."
+    ),
+    click.option("--etcd-client-port", type=_PORT, default=2379, show_default=True),
+    click.option("--etcd-peer-port", type=_PORT, default=2380, show_default=True),
+    click.option("--join-port", type=_PORT, default=2377, hidden=True),
+    click.option(
+        "--metrics-addr",
+        default="",
+        metavar="IP[:PORT]",
+        help="Serve Prometheus metrics there, as dockerd does (port 9323), while this node is a manager.",
+    ),
+    click.option(
+        "--docker-addr",
+        default="",
+        metavar="IP[:PORT]",
+        help="Serve Docker's clients there over mutual TLS (port 2376), while this node is a manager.",
+    ),
+)
+"""The flags for where a manager listens."""
 
 
 @click.command(cls=GoCommand)
 @init_options
+@port_options
 def init(
     advertise_addr: str,
     autolock: bool,

@@ -12,7 +12,7 @@ import click
 from cli import contexts
 from cli.app import connected, current_app, format_option, inspect_format_option, quiet_option
 from cli.inspection import Failures
-from cli.lazy import LazyGroup
+from cli.lazy import LazyGroup, option_set
 from cli.table import Layout, formatted, inspected, row
 from cli.values import pairs
 from pyswarm.errors import Invalid
@@ -40,27 +40,22 @@ def context() -> None:
     """Manage connections to clusters."""
 
 
-def _endpoint_options(command: Any) -> Any:
-    """The options that say where a context leads."""
-    option, file = click.option, click.Path(exists=True, dir_okay=False)
-    for each in reversed(
-        [
-            option("--description", help="Description of the context."),
-            option("--host", default="", help="Manager's API: tcp://host:2378[,host:2378...]."),
-            option("--ca", type=file, help="PEM file of the cluster's CA."),
-            option("--cert", type=file, help="PEM file of the client certificate."),
-            option("--key", type=file, help="PEM file of the certificate's key."),
-            option(
-                "--docker",
-                "endpoint",
-                default="",
-                metavar="KEY=VALUE,...",
-                help="host=,ca=,cert=,key= in one word.",
-            ),
-        ]
-    ):
-        command = each(command)
-    return command
+_FILE = click.Path(exists=True, dir_okay=False)
+_endpoint_options = option_set(
+    click.option("--description", help="Description of the context."),
+    click.option("--host", default="", help="Manager's API: tcp://host:2378[,host:2378...]."),
+    click.option("--ca", type=_FILE, help="PEM file of the cluster's CA."),
+    click.option("--cert", type=_FILE, help="PEM file of the client certificate."),
+    click.option("--key", type=_FILE, help="PEM file of the certificate's key."),
+    click.option(
+        "--docker",
+        "endpoint",
+        default="",
+        metavar="KEY=VALUE,...",
+        help="host=,ca=,cert=,key= in one word.",
+    ),
+)
+"""The options that say where a context leads."""
 
 
 def _stored(

@@ -146,9 +146,15 @@ def _nearest(word: str, names: list[str]) -> str | None:
     return found[0] if found else None
 
 
-def group(name: str, entries: Mapping[str, Entry], help: str) -> LazyGroup:
-    """A lazy group that is nothing but its entries."""
-    return LazyGroup(name, entries=entries, help=help)
+def option_set(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
+    """Several options as one decorator, in the order that `--help` shows them in."""
+
+    def decorate(command: Command) -> Command:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return decorate
 
 
 def refused(name: str, why: str) -> click.Command:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from cli import values
 from cli.app import warn
+from cli.lazy import option_set
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.node_commands import ChangeSettings
 from pyswarm.nodes import ask
@@ -33,23 +34,18 @@ _TITLES: Mapping[str, str] = {
 }
 
 
-def options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """The flags of these settings. `change` takes what they were given."""
-    for option in (
-        click.option(
-            "--log-format", type=click.Choice(("text", "json")), help="Format of the daemons' logs."
-        ),
-        click.option("--engine-label-rm", multiple=True, metavar="KEY", help="Remove an engine label."),
-        click.option("--engine-label-add", multiple=True, metavar="KEY=VALUE", help="Add an engine label."),
-        click.option("--generic-resource-rm", multiple=True, metavar="KIND", help="Remove a resource."),
-        click.option("--generic-resource-add", multiple=True, metavar="KIND=VALUE", help="Add a resource."),
-        click.option("--insecure-registry-rm", multiple=True, metavar="HOST", help="Use it with TLS again."),
-        click.option("--insecure-registry-add", multiple=True, metavar="HOST", help="Use it without TLS."),
-        click.option("--docker-addr", metavar="IP[:PORT]|none", help="Serve Docker's clients there."),
-        click.option("--metrics-addr", metavar="IP[:PORT]|none", help="Serve Prometheus' metrics there."),
-    ):
-        command = option(command)
-    return command
+options = option_set(
+    click.option("--metrics-addr", metavar="IP[:PORT]|none", help="Serve Prometheus' metrics there."),
+    click.option("--docker-addr", metavar="IP[:PORT]|none", help="Serve Docker's clients there."),
+    click.option("--insecure-registry-add", multiple=True, metavar="HOST", help="Use it without TLS."),
+    click.option("--insecure-registry-rm", multiple=True, metavar="HOST", help="Use it with TLS again."),
+    click.option("--generic-resource-add", multiple=True, metavar="KIND=VALUE", help="Add a resource."),
+    click.option("--generic-resource-rm", multiple=True, metavar="KIND", help="Remove a resource."),
+    click.option("--engine-label-add", multiple=True, metavar="KEY=VALUE", help="Add an engine label."),
+    click.option("--engine-label-rm", multiple=True, metavar="KEY", help="Remove an engine label."),
+    click.option("--log-format", type=click.Choice(("text", "json")), help="Format of the daemons' logs."),
+)
+"""The flags of these settings. `change` takes what they were given."""
 
 
 def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str, Any]:

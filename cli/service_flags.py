@@ -15,6 +15,7 @@ import click
 
 from cli import values
 from cli.completion import complete
+from cli.lazy import Command, option_set
 from cli.parameters import DURATION, Parsed
 from pyswarm.errors import Invalid
 from pyswarm.specs import (
@@ -37,7 +38,6 @@ from pyswarm.specs import (
 if TYPE_CHECKING:
     from pyswarm.objects import Kind
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 T = TypeVar("T")
 
 
@@ -89,34 +89,34 @@ def _scalars() -> list[Callable[[Command], Command]]:
     """Options that create and update share."""
     option = click.option
     update: list[Callable[[Any], Any]] = []
-    for kind, word in (("update", "update"), ("rollback", "rollback")):
+    for kind in ("update", "rollback"):
         actions = ("pause", "continue", "rollback") if kind == "update" else ("pause", "continue")
         update += [
-            option(f"--{kind}-delay", type=DURATION, help=f"Delay between task {word}s (default 0s)"),
+            option(f"--{kind}-delay", type=DURATION, help=f"Delay between task {kind}s (default 0s)"),
             option(
                 f"--{kind}-failure-action",
                 type=click.Choice(actions),
-                help=f"Action on {word} failure (default pause)",
+                help=f"Action on {kind} failure (default pause)",
             ),
             option(
                 f"--{kind}-max-failure-ratio",
                 type=float,
-                help=f"Failure rate to tolerate during a {word} (default 0)",
+                help=f"Failure rate to tolerate during a {kind} (default 0)",
             ),
             option(
                 f"--{kind}-monitor",
                 type=DURATION,
-                help=f"Duration after each task {word} to monitor for failure (default 5s)",
+                help=f"Duration after each task {kind} to monitor for failure (default 5s)",
             ),
             option(
                 f"--{kind}-order",
                 type=click.Choice(("start-first", "stop-first")),
-                help=f"Order of a {word} (default stop-first)",
+                help=f"Order of a {kind} (default stop-first)",
             ),
             option(
                 f"--{kind}-parallelism",
                 type=_COUNT,
-                help=f"Tasks in one {word} at the same time, 0 for all (default 1)",
+                help=f"Tasks in one {kind} at the same time, 0 for all (default 1)",
             ),
         ]
     return [
@@ -183,12 +183,6 @@ def _scalars() -> list[Callable[[Command], Command]]:
     ]
 
 
-def _decorated(command: Command, options: Sequence[Callable[[Any], Any]]) -> Command:
-    for option in reversed(options):
-        command = option(command)
-    return command
-
-
 def create_options(command: Command) -> Command:
     """Every option of `service create`."""
     modes = ("replicated", "global", "replicated-job", "global-job")
@@ -206,7 +200,7 @@ def create_options(command: Command) -> Command:
         click.option("--mode", type=click.Choice(modes), default="replicated", help="Service mode"),
         click.option("--name", default="", help="Service name"),
     ]
-    return _decorated(command, [*lists, *more, *_scalars()])
+    return option_set(*lists, *more, *_scalars())(command)
 
 
 def update_options(command: Command) -> Command:
@@ -221,7 +215,7 @@ def update_options(command: Command) -> Command:
         click.option("--image", help="Service image tag"),
         click.option("--rollback", is_flag=True, help="Rollback to previous specification"),
     ]
-    return _decorated(command, [*lists, *more, *_scalars()])
+    return option_set(*lists, *more, *_scalars())(command)
 
 
 class Flags:
@@ -314,7 +308,6 @@ def _task(spec: TaskSpec, flags: Flags, environ: Mapping[str, str], ids: Mapping
         restart=_restart(spec.restart, flags),
         placement=_placement(spec.placement, flags),
         log_driver=log,
-        force_update=spec.force_update,
     )
     return attached(task, _networks(attachments(spec), flags, ids))
 

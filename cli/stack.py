@@ -22,7 +22,7 @@ from cli.app import (
 )
 from cli.completion import complete_stacks
 from cli.compose.files import explained, load, rendered, show_warnings, template
-from cli.lazy import LazyGroup
+from cli.lazy import LazyGroup, option_set
 from cli.parameters import DURATION
 from cli.removal import until_gone
 from cli.service import converge, show_tasks
@@ -94,20 +94,14 @@ files_option = click.option(
 )
 
 
-def compose_options(command: Any) -> Any:
-    """The options that say what to deploy."""
-    option = click.option
-    for each in reversed(
-        [
-            files_option,
-            option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env."),
-            option("--profile", "profiles", multiple=True, help="Enable a profile."),
-            option("--project-directory", default="", help="What relative paths are relative to."),
-            option("--strict", is_flag=True, help="Warnings are errors."),
-        ]
-    ):
-        command = each(command)
-    return command
+compose_options = option_set(
+    files_option,
+    click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env."),
+    click.option("--profile", "profiles", multiple=True, help="Enable a profile."),
+    click.option("--project-directory", default="", help="What relative paths are relative to."),
+    click.option("--strict", is_flag=True, help="Warnings are errors."),
+)
+"""The options that say what to deploy."""
 
 
 def specs_of(

@@ -16,43 +16,38 @@ from cli.compose.session import ComposeCommand, Scope, in_project, refuse, say, 
 from cli.compose.state import container_name, short_name
 from cli.compose.wait import standing_before, until_started
 from cli.compose.watch import watching
+from cli.lazy import option_set
 from pyswarm.errors import Invalid, NotFound
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
 
 
-def _create_options(command: Any) -> Any:
-    """Options that `up` and `create` share."""
-    option = click.option
-    for each in reversed(
-        (
-            option("--build", is_flag=True, help="Build images before starting containers."),
-            option("--no-build", is_flag=True, help="Don't build an image, even if it's missing."),
-            option(
-                "--force-recreate",
-                is_flag=True,
-                help="Recreate containers even if their configuration and image haven't changed.",
-            ),
-            option("--no-recreate", is_flag=True, help="If containers already exist, don't recreate them."),
-            option(
-                "--pull",
-                type=click.Choice(("always", "missing", "never", "build", "policy")),
-                default="policy",
-                help="Pull image before running.",
-            ),
-            option("--quiet-pull", is_flag=True, help="Pull without printing progress information."),
-            option(
-                "--remove-orphans",
-                is_flag=True,
-                help="Remove containers for services not defined in the Compose file.",
-            ),
-            option("--scale", "scales", multiple=True, metavar="SERVICE=NUM", help="Scale SERVICE to NUM."),
-            option("-y", "--yes", is_flag=True, help="Accepted; nothing asks."),
-        )
-    ):
-        command = each(command)
-    return command
+_create_options = option_set(
+    click.option("--build", is_flag=True, help="Build images before starting containers."),
+    click.option("--no-build", is_flag=True, help="Don't build an image, even if it's missing."),
+    click.option(
+        "--force-recreate",
+        is_flag=True,
+        help="Recreate containers even if their configuration and image haven't changed.",
+    ),
+    click.option("--no-recreate", is_flag=True, help="If containers already exist, don't recreate them."),
+    click.option(
+        "--pull",
+        type=click.Choice(("always", "missing", "never", "build", "policy")),
+        default="policy",
+        help="Pull image before running.",
+    ),
+    click.option("--quiet-pull", is_flag=True, help="Pull without printing progress information."),
+    click.option(
+        "--remove-orphans",
+        is_flag=True,
+        help="Remove containers for services not defined in the Compose file.",
+    ),
+    click.option("--scale", "scales", multiple=True, metavar="SERVICE=NUM", help="Scale SERVICE to NUM."),
+    click.option("-y", "--yes", is_flag=True, help="Accepted; nothing asks."),
+)
+"""Options that `up` and `create` share."""
 
 
 @click.command(cls=ComposeCommand)
