@@ -10,7 +10,6 @@ import asyncio
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -174,8 +173,9 @@ async def stats(
     machines = {each.id: each.description for each in await client.nodes()}
     layout = LAYOUT
     if len(machines) > 1:
-        columns = ("Name", "Node", *(each for each in LAYOUT.columns if each not in ("ID", "Name")))
-        layout = replace(LAYOUT, columns=columns, headers={**LAYOUT.headers, "Node": "NODE"})
+        layout = LAYOUT.showing(
+            "Name", "Node", *(each for each in LAYOUT.columns if each not in ("ID", "Name"))
+        )
     while True:
         found = [each for each in await _tasks(client, names) if everything or state(each) == "running"]
         tasks = {each.id: each for each in found}

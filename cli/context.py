@@ -23,14 +23,8 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("Name", "Description", "DockerEndpoint", "Error"),
-    headers={
-        "Name": "NAME",
-        "Description": "DESCRIPTION",
-        "DockerEndpoint": "PYSWARM ENDPOINT",
-        "Endpoint": "PYSWARM ENDPOINT",
-        "Error": "ERROR",
-        "Current": "CURRENT",
-    },
+    others=("Endpoint", "Current"),
+    headers={"DockerEndpoint": "PYSWARM ENDPOINT", "Endpoint": "PYSWARM ENDPOINT"},
     quiet="Name",
 )
 

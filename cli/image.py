@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -53,24 +52,10 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("Repository", "Tag", "ID", "CreatedSince", "Size"),
-    headers={
-        "ID": "IMAGE ID",
-        "Repository": "REPOSITORY",
-        "Tag": "TAG",
-        "Digest": "DIGEST",
-        "CreatedSince": "CREATED",
-        "CreatedAt": "CREATED AT",
-        "Size": "SIZE",
-        "Containers": "CONTAINERS",
-        "VirtualSize": "SIZE",
-        "SharedSize": "SHARED SIZE",
-        "UniqueSize": "UNIQUE SIZE",
-        "Node": "NODE",
-    },
+    others=("Digest", "CreatedAt", "Containers", "VirtualSize", "SharedSize", "UniqueSize", "Node"),
+    headers={"ID": "IMAGE ID", "CreatedSince": "CREATED", "VirtualSize": "SIZE"},
 )
-DIGEST_LAYOUT = Layout(
-    columns=("Repository", "Tag", "Digest", "ID", "CreatedSince", "Size"), headers=LAYOUT.headers
-)
+DIGEST_LAYOUT = LAYOUT.showing("Repository", "Tag", "Digest", "ID", "CreatedSince", "Size")
 
 node_option = click.option(
     "--node", default="", shell_complete=complete("node"), help="Node (default: the manager's own)."
@@ -213,7 +198,7 @@ async def list_images(
         shown = list({each["ID"]: each for each in shown}.values())
     layout = DIGEST_LAYOUT if digests else LAYOUT
     if all_nodes:
-        layout = replace(layout, columns=("Node", *layout.columns))
+        layout = layout.showing("Node", *layout.columns)
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 

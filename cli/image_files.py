@@ -27,14 +27,8 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("ID", "CreatedSince", "CreatedBy", "Size", "Comment"),
-    headers={
-        "ID": "IMAGE",
-        "CreatedSince": "CREATED",
-        "CreatedAt": "CREATED AT",
-        "CreatedBy": "CREATED BY",
-        "Size": "SIZE",
-        "Comment": "COMMENT",
-    },
+    others=("CreatedAt",),
+    headers={"ID": "IMAGE", "CreatedSince": "CREATED"},
 )
 COMMAND_WIDTH = 45
 

@@ -18,16 +18,8 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("Name", "Role", "Address", "State", "Daemons", "CutOff"),
-    headers={
-        "Name": "NAME",
-        "Role": "ROLE",
-        "Address": "ADDRESS",
-        "State": "STATE",
-        "Daemons": "DAEMONS",
-        "CutOff": "CUT OFF FROM",
-        "StateDir": "STATE DIR",
-        "RunDir": "RUN DIR",
-    },
+    others=("StateDir", "RunDir"),
+    headers={"CutOff": "CUT OFF FROM"},
     quiet="Name",
 )
 

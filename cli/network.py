@@ -35,17 +35,8 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("ID", "Name", "Driver", "Scope"),
-    headers={
-        "ID": "NETWORK ID",
-        "Name": "NAME",
-        "Driver": "DRIVER",
-        "Scope": "SCOPE",
-        "IPv4": "IPV4",
-        "IPv6": "IPV6",
-        "Internal": "INTERNAL",
-        "Labels": "LABELS",
-        "CreatedAt": "CREATED AT",
-    },
+    others=("IPv4", "IPv6", "Internal", "Labels", "CreatedAt"),
+    headers={"ID": "NETWORK ID"},
 )
 
 

@@ -33,14 +33,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 T = TypeVar("T", Secret, Config)
-_HEADERS = {
-    "ID": "ID",
-    "Name": "NAME",
-    "Driver": "DRIVER",
-    "CreatedAt": "CREATED",
-    "UpdatedAt": "UPDATED",
-    "Labels": "LABELS",
-}
+_HEADERS = {"CreatedAt": "CREATED", "UpdatedAt": "UPDATED"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +49,7 @@ class Noun(Generic[T]):
     def layout(self) -> Layout:
         driver = ("Driver",) if self.kind == "secret" else ()
         columns = ("ID", "Name", *driver, "CreatedAt", "UpdatedAt")
-        return Layout(columns=columns, headers={k: v for k, v in _HEADERS.items() if k != "Driver" or driver})
+        return Layout(columns=columns, others=("Labels",), headers=_HEADERS)
 
     def spec(
         self, name: str, labels: Sequence[str], data: bytes, driver: str, templating: str

@@ -11,42 +11,12 @@ from pyswarm.gotemplate import Struct
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
 from pyswarm.waiting import hindrance
 
-SERVICES = Layout(
-    columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"),
-    headers={
-        "ID": "ID",
-        "Name": "NAME",
-        "Mode": "MODE",
-        "Replicas": "REPLICAS",
-        "Image": "IMAGE",
-        "Ports": "PORTS",
-    },
-)
-TASKS = Layout(
-    columns=("ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"),
-    headers={
-        "ID": "ID",
-        "Name": "NAME",
-        "Image": "IMAGE",
-        "Node": "NODE",
-        "DesiredState": "DESIRED STATE",
-        "CurrentState": "CURRENT STATE",
-        "Error": "ERROR",
-        "Ports": "PORTS",
-    },
-)
+SERVICES = Layout(columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"))
+TASKS = Layout(columns=("ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"))
 NODES = Layout(
     columns=("ID", "Hostname", "Status", "Availability", "ManagerStatus", "EngineVersion"),
-    headers={
-        "ID": "ID",
-        "Self": "",
-        "Hostname": "HOSTNAME",
-        "Status": "STATUS",
-        "Availability": "AVAILABILITY",
-        "ManagerStatus": "MANAGER STATUS",
-        "EngineVersion": "ENGINE VERSION",
-        "TLSStatus": "TLS STATUS",
-    },
+    others=("Self", "TLSStatus"),
+    headers={"Self": "", "TLSStatus": "TLS STATUS"},
     cells={"ID": "{{.ID}} {{if .Self}}*{{else}} {{end}}"},
 )
 ERROR_WIDTH = 30

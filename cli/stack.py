@@ -40,16 +40,7 @@ if TYPE_CHECKING:
     from compose.plan import StackPlan
     from pyswarm.client import Client
 
-STACKS = Layout(
-    columns=("Name", "Services"),
-    headers={
-        "Name": "NAME",
-        "Services": "SERVICES",
-        "Orchestrator": "ORCHESTRATOR",
-        "Namespace": "NAMESPACE",
-    },
-    quiet="Name",
-)
+STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
 
 
 @click.group(cls=LazyGroup, aliases={"up": "deploy", "down": "rm"})

@@ -23,26 +23,14 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("Type", "TotalCount", "Active", "Size", "Reclaimable"),
-    headers={
-        "Type": "TYPE",
-        "TotalCount": "TOTAL",
-        "Active": "ACTIVE",
-        "Size": "SIZE",
-        "Reclaimable": "RECLAIMABLE",
-    },
+    headers={"TotalCount": "TOTAL"},
     quiet="Type",
 )
-IMAGES = Layout(
-    columns=("Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node"),
-    headers=image.LAYOUT.headers,
+IMAGES = image.LAYOUT.showing("Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node")
+CONTAINERS = task.CONTAINERS.showing(
+    "ID", "Image", "Command", "LocalVolumes", "Size", "RunningFor", "Status", "Names"
 )
-CONTAINERS = Layout(
-    columns=("ID", "Image", "Command", "LocalVolumes", "Size", "RunningFor", "Status", "Names"),
-    headers=task.CONTAINERS.headers,
-)
-VOLUMES = Layout(
-    columns=("Name", "Links", "Size"), headers={"Name": "VOLUME NAME", "Links": "LINKS", "Size": "SIZE"}
-)
+VOLUMES = Layout(columns=("Name", "Links", "Size"), headers={"Name": "VOLUME NAME"})
 KINDS = (
     ("images", "Images"),
     ("containers", "Containers"),

@@ -6,8 +6,9 @@ evaluated per row as docker does; columns are laid out by the rules of Go's text
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from cli import screen
@@ -23,14 +24,23 @@ MIN_WIDTH, PADDING = 10, 3
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """A noun's table: its default columns, and the header of every field a template may name."""
+    """A noun's table: its default columns, the other fields that a template may name, and their headers."""
 
     columns: tuple[str, ...]
-    headers: Mapping[str, str]
+    others: tuple[str, ...] = ()
+    headers: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Those that are not their field's name in capitals, as `CREATED AT` is of `CreatedAt`."""
     quiet: str = "ID"
     """The field that -q prints."""
     cells: Mapping[str, str] = field(default_factory=dict[str, str])
     """Templates of columns that show more than their field."""
+
+    def header(self, name: str) -> str:
+        return self.headers.get(name, re.sub("(?<=[a-z])(?=[A-Z])", " ", name).upper())
+
+    def showing(self, *columns: str) -> Layout:
+        """The same table with other default columns."""
+        return replace(self, columns=columns, others=(*self.columns, *self.others))
 
     @property
     def template(self) -> str:
@@ -83,7 +93,7 @@ def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:
     """The header and a line for each row, with tabs between the columns. Where these are fields alone, nothing of the
     template's language is needed, which takes longer to import than most answers take."""
     if not source and not layout.cells:
-        header = "\t".join(layout.headers[name] for name in layout.columns)
+        header = "\t".join(map(layout.header, layout.columns))
         return [header, *("\t".join(printed(each[name]) for name in layout.columns) for each in rows)]
     source = source or layout.template
     template = parsed(source)
@@ -113,7 +123,8 @@ def _header(source: str, layout: Layout) -> str:
     from pyswarm.gotemplate import HEADER_FUNCTIONS, Template
 
     template = Template(source.replace("\\t", "\t").replace("\\n", "\n"), functions=HEADER_FUNCTIONS)
-    names: dict[str, Any] = {**layout.headers, "Label": _label_header}
+    headers = {name: layout.header(name) for name in (*layout.columns, *layout.others)}
+    names: dict[str, Any] = {**headers, "Label": _label_header}
     return executed(template, Struct(names, go_type="*formatter.Context"))
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -42,24 +41,8 @@ if TYPE_CHECKING:
 
 CONTAINERS = Layout(
     columns=("ID", "Image", "Command", "RunningFor", "Status", "Ports", "Names"),
-    headers={
-        "ID": "CONTAINER ID",
-        "Image": "IMAGE",
-        "Command": "COMMAND",
-        "CreatedAt": "CREATED AT",
-        "RunningFor": "CREATED",
-        "Status": "STATUS",
-        "State": "STATE",
-        "Ports": "PORTS",
-        "Names": "NAMES",
-        "Labels": "LABELS",
-        "Mounts": "MOUNTS",
-        "Networks": "NETWORKS",
-        "LocalVolumes": "LOCAL VOLUMES",
-        "Size": "SIZE",
-        "Node": "NODE",
-        "Task": "TASK",
-    },
+    others=("CreatedAt", "State", "Labels", "Mounts", "Networks", "LocalVolumes", "Size", "Node", "Task"),
+    headers={"ID": "CONTAINER ID", "RunningFor": "CREATED"},
 )
 COMMAND_WIDTH = 20
 MANAGERS = ("id", "node", "service", "desired-state")
@@ -164,7 +147,7 @@ async def ps(
     shown = [
         container_row(task, nodes, networks, current_app().now(), no_trunc, sizes, images) for task in found
     ]
-    layout = replace(CONTAINERS, columns=(*CONTAINERS.columns, "Size")) if size else CONTAINERS
+    layout = CONTAINERS.showing(*CONTAINERS.columns, "Size") if size else CONTAINERS
     click.echo(formatted(shown, layout, format, quiet), nl=False)
 
 

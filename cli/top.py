@@ -26,27 +26,10 @@ from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, Task
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-NODES = Layout(
-    columns=("Node", "Status", "Tasks", "CPU", "Memory", "Trouble"),
-    headers={
-        "Node": "NODE",
-        "Status": "STATUS",
-        "Tasks": "TASKS",
-        "CPU": "CPU %",
-        "Memory": "MEMORY",
-        "Trouble": "TROUBLE",
-    },
-)
+NODES = Layout(columns=("Node", "Status", "Tasks", "CPU", "Memory", "Trouble"), headers={"CPU": "CPU %"})
 SERVICES = Layout(
     columns=("Service", "Replicas", "CPU", "Memory", "In", "Out"),
-    headers={
-        "Service": "SERVICE",
-        "Replicas": "REPLICAS",
-        "CPU": "CPU %",
-        "Memory": "MEMORY",
-        "In": "NET IN/S",
-        "Out": "NET OUT/S",
-    },
+    headers={"CPU": "CPU %", "In": "NET IN/S", "Out": "NET OUT/S"},
 )
 
 

@@ -20,9 +20,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 LAYOUT = Layout(
-    columns=("Name", "Roles", "CreatedAt"),
-    headers={"ID": "ID", "Name": "NAME", "Roles": "ROLES", "CreatedAt": "CREATED"},
-    quiet="Name",
+    columns=("Name", "Roles", "CreatedAt"), others=("ID",), headers={"CreatedAt": "CREATED"}, quiet="Name"
 )
 
 

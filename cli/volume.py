@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -38,26 +37,25 @@ if TYPE_CHECKING:
 
 LAYOUT = Layout(
     columns=("Driver", "Name"),
-    headers={
-        "Driver": "DRIVER",
-        "Name": "VOLUME NAME",
-        "Labels": "LABELS",
-        "Links": "LINKS",
-        "Mountpoint": "MOUNTPOINT",
-        "Scope": "SCOPE",
-        "Node": "NODE",
-        "Size": "SIZE",
-        "LastWriter": "LAST WRITTEN BY",
-        "Status": "STATUS",
-        "Group": "GROUP",
-        "Availability": "AVAILABILITY",
-    },
+    others=(
+        "Labels",
+        "Links",
+        "Mountpoint",
+        "Scope",
+        "Node",
+        "Size",
+        "LastWriter",
+        "Status",
+        "Group",
+        "Availability",
+    ),
+    headers={"Name": "VOLUME NAME", "LastWriter": "LAST WRITTEN BY"},
     quiet="Name",
 )
 
 
 OF_COPIES = ("Node", "Size", "LastWriter")
-LAYOUT_OF_COPIES = replace(LAYOUT, columns=(*LAYOUT.columns, *OF_COPIES))
+LAYOUT_OF_COPIES = LAYOUT.showing(*LAYOUT.columns, *OF_COPIES)
 
 
 @click.group(cls=LazyGroup)

@@ -24,15 +24,7 @@ if TYPE_CHECKING:
 
 IMAGES = Layout(
     columns=("ContainerName", "Repository", "Tag", "Platform", "ID", "Size", "CreatedSince"),
-    headers={
-        "ContainerName": "CONTAINER",
-        "Repository": "REPOSITORY",
-        "Tag": "TAG",
-        "Platform": "PLATFORM",
-        "ID": "IMAGE ID",
-        "Size": "SIZE",
-        "CreatedSince": "CREATED",
-    },
+    headers={"ContainerName": "CONTAINER", "ID": "IMAGE ID", "CreatedSince": "CREATED"},
 )
 
 

@@ -28,31 +28,11 @@ if TYPE_CHECKING:
 
 CONTAINERS = Layout(
     columns=("Name", "Image", "Command", "Service", "RunningFor", "Status", "Ports"),
-    headers={
-        "ID": "CONTAINER ID",
-        "Name": "NAME",
-        "Image": "IMAGE",
-        "Command": "COMMAND",
-        "Service": "SERVICE",
-        "Project": "PROJECT",
-        "CreatedAt": "CREATED AT",
-        "RunningFor": "CREATED",
-        "Status": "STATUS",
-        "State": "STATE",
-        "Health": "HEALTH",
-        "ExitCode": "EXIT CODE",
-        "Ports": "PORTS",
-        "Labels": "LABELS",
-    },
+    others=("ID", "Project", "CreatedAt", "State", "Health", "ExitCode", "Labels"),
+    headers={"ID": "CONTAINER ID", "RunningFor": "CREATED"},
 )
-PROJECTS = Layout(
-    columns=("Name", "Status", "ConfigFiles"),
-    headers={"Name": "NAME", "Status": "STATUS", "ConfigFiles": "CONFIG FILES"},
-    quiet="Name",
-)
-VOLUMES = Layout(
-    columns=("Driver", "Name"), headers={"Driver": "DRIVER", "Name": "VOLUME NAME"}, quiet="Name"
-)
+PROJECTS = Layout(columns=("Name", "Status", "ConfigFiles"), quiet="Name")
+VOLUMES = Layout(columns=("Driver", "Name"), headers={"Name": "VOLUME NAME"}, quiet="Name")
 _STATUSES = ("paused", "restarting", "removing", "running", "dead", "created", "exited")
 
 

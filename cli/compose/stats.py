@@ -26,13 +26,11 @@ LAYOUT = Layout(
     columns=("ID", "Name", "CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"),
     headers={
         "ID": "CONTAINER ID",
-        "Name": "NAME",
         "CPUPerc": "CPU %",
         "MemUsage": "MEM USAGE / LIMIT",
         "MemPerc": "MEM %",
         "NetIO": "NET I/O",
         "BlockIO": "BLOCK I/O",
-        "PIDs": "PIDS",
     },
     quiet="Name",
 )

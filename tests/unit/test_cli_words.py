@@ -193,7 +193,7 @@ def test_states_and_cuts() -> None:
     assert sorted(["web.10", "web.2", "api.1"], key=human.natural) == ["api.1", "web.2", "web.10"]
 
 
-LAYOUT = Layout(columns=("ID", "Name"), headers={"ID": "ID", "Name": "NAME", "Labels": "LABELS"})
+LAYOUT = Layout(columns=("ID", "Name"), others=("Labels",))
 ROWS = [row({"a.b": "1"}, ID="x", Name="a long name"), row({}, ID="yy", Name="b")]
 
 
