@@ -21,7 +21,7 @@ from cli.app import (
     warn,
 )
 from cli.completion import complete_stacks
-from cli.compose.files import explained, load, rendered, show_warnings, template
+from cli.compose.files import Sources, explained, rendered, show_warnings, warnings_of
 from cli.lazy import LazyGroup, option_set
 from cli.parameters import DURATION
 from cli.removal import until_gone
@@ -29,7 +29,7 @@ from cli.service import converge, show_tasks
 from cli.table import Layout, formatted, row
 from pyswarm.api import DeployRequest
 from pyswarm.counts import counts_of
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.node_commands import BuildImage, build_secret
 from pyswarm.objects import Service
 from pyswarm.specs import STACK_LABEL
@@ -95,30 +95,15 @@ compose_options = option_set(
 """The options that say what to deploy."""
 
 
-def specs_of(
-    name: str,
-    files: Sequence[str],
-    env_files: Sequence[str],
-    profiles: Sequence[str],
-    directory: str,
-    strict: bool,
-) -> StackSpecs:
+def specs_of(name: str, sources: Sources) -> StackSpecs:
     """The stack's specs, after showing warnings. Raises Invalid with everything that is wrong."""
     from compose import deployment
-    from compose.errors import ComposeErrors
 
     check_name(name)
-    project = load(
-        files, name=None, env_files=env_files, profiles=profiles, directory=directory, strict=strict
-    )
-    try:
+    project = sources.project()
+    with explained():
         specs = deployment.specs_of(project, name)
-    except ComposeErrors as errors:
-        raise explained(errors) from None
-    shown = list(dict.fromkeys((*project.warnings, *specs.warnings)))
-    if strict and specs.warnings:
-        raise Invalid("\n".join(str(each) for each in shown))
-    show_warnings(shown)
+    show_warnings(warnings_of(project, specs, sources.strict))
     return specs
 
 
@@ -145,11 +130,6 @@ def specs_of(
 @stack_argument
 def deploy(
     name: str,
-    files: tuple[str, ...],
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    project_directory: str,
-    strict: bool,
     dry_run: bool,
     prune: bool,
     resolve_image: str,
@@ -160,7 +140,7 @@ def deploy(
     """Deploy a new stack or update an existing stack, all of it or nothing."""
     from compose import deployment
 
-    specs = specs_of(name, files, env_files, profiles, project_directory, strict)
+    specs = specs_of(name, Sources.of(options))
     request = deployment.request_of(specs, prune=prune, resolve_image=resolve_image)
     if with_registry_auth:
         from cli.service_edit import with_auth
@@ -274,19 +254,10 @@ def _verbose() -> bool:
 @click.option("--detailed-exitcode", is_flag=True, help="Exit with 3 when there is something to change.")
 @stack_argument
 def plan(
-    name: str,
-    files: tuple[str, ...],
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    project_directory: str,
-    strict: bool,
-    prune: bool,
-    format: str,
-    unchanged: bool,
-    detailed_exitcode: bool,
+    name: str, prune: bool, format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
 ) -> None:
     """Show what a deploy would change, field by field, and change nothing."""
-    specs = specs_of(name, files, env_files, profiles, project_directory, strict)
+    specs = specs_of(name, Sources.of(options))
 
     async def work(client: Client) -> bool:
         return await _show_plan(client, specs, prune, format, unchanged)
@@ -336,21 +307,16 @@ async def _planned(
 @click.option("--profile", "profiles", multiple=True, help="Enable a profile.")
 @click.option("--format", type=click.Choice(("yaml", "json")), default="yaml", show_default=True)
 @click.option("--skip-interpolation", is_flag=True, help="Leave variables in place.")
-def config(
-    files: tuple[str, ...],
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    format: str,
-    skip_interpolation: bool,
-) -> None:
+def config(format: str, skip_interpolation: bool, **options: Any) -> None:
     """Output the final config file, after merges and interpolations."""
 
+    sources = Sources.of(options)
     if skip_interpolation:
-        click.echo(template(files, "", env_files, profiles, "", format), nl=False)
+        click.echo(rendered(sources.template(), format), nl=False)
         return
-    project = load(files, env_files=env_files, profiles=profiles)
+    project = sources.project()
     show_warnings(project.warnings)
-    click.echo(rendered(project, format), nl=False)
+    click.echo(rendered(project.canonical(), format), nl=False)
 
 
 # ------------------------------------------------------------------------------------------- looking

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -12,8 +10,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.compose.files import explained, loaded, rendered, settings, show_warnings, template
-from cli.compose.group import directory_option, env_file_option, file_option, profile_option, strict_option
+from cli.compose.files import (
+    Sources,
+    rendered,
+    show_warnings,
+)
+from cli.compose.group import (
+    source_options,
+)
 from cli.compose.session import ComposeCommand
 from pyswarm.errors import Invalid
 
@@ -27,12 +31,8 @@ _LISTS = ("services", "images", "volumes", "networks", "models", "profiles", "va
 
 
 @click.command(cls=ComposeCommand)
-@file_option
+@source_options
 @click.option("-p", "--project-name", default="", hidden=True)
-@env_file_option
-@profile_option
-@directory_option
-@strict_option
 @click.option("--format", type=click.Choice(("yaml", "json", "table")), default=None, help="yaml or json.")
 @click.option("-o", "--output", default="", help="Save to file (default to stdout).")
 @click.option("-q", "--quiet", is_flag=True, help="Only validate, print nothing.")
@@ -56,12 +56,6 @@ _LISTS = ("services", "images", "volumes", "networks", "models", "profiles", "va
 @click.option("--lock-image-digests", is_flag=True, help="Print an override file with image digests.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 def config(
-    files: tuple[str, ...],
-    project_name: str,
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    project_directory: str,
-    strict: bool,
     format: str | None,
     output: str,
     quiet: bool,
@@ -77,16 +71,16 @@ def config(
             "--no-interpolate prints the whole model: it goes with --format, --output, --quiet, "
             "--no-normalize, --no-path-resolution and --variables alone"
         )
+    sources = Sources.of(options)
     if chosen == "variables":
-        found = _found_variables(files, project_name, env_files, project_directory)
+        found = sources.variables()
         _print("" if quiet else _variables(found, format or ""), output)
         return
     if no_interpolate:
-        passes = _passes(options)
-        text = template(files, project_name, env_files, profiles, project_directory, format or "yaml", passes)
-        _print("" if quiet else text, output)
+        model = sources.template(_passes(options))
+        _print("" if quiet else rendered(model, format), output)
         return
-    project = loaded(files, project_name, env_files, profiles, project_directory, strict, _passes(options))
+    project = sources.project(_passes(options))
     show_warnings(project.warnings)
     if names:
         project = _narrowed(project, names)
@@ -99,9 +93,9 @@ def config(
     elif hash_of:
         text = _hashes(project, hash_of)
     elif options["lock_image_digests"]:
-        text = _locks(project, format or "yaml")
+        text = rendered(_locks(project), format)
     else:
-        text = rendered(project, format or "yaml", keep_env_files=bool(options["no_env_resolution"]))
+        text = rendered(project.canonical(keep_env_files=bool(options["no_env_resolution"])), format)
     _print(text, output)
 
 
@@ -185,9 +179,8 @@ def _pinned_name(image: str) -> str:
     return f"{reference.domain}/{reference.path}:{reference.tag}@{registry.digest(reference)}"
 
 
-def _locks(project: Project, format: str) -> str:
+def _locks(project: Project) -> dict[str, object]:
     """An override file that holds the images alone."""
-    from compose.project import render
     from compose.tree import mapping
 
     services = {
@@ -195,7 +188,7 @@ def _locks(project: Project, format: str) -> str:
         for name, node in sorted(mapping(project.tree.get("services")).items())
         if (image := node.get("image")) is not None
     }
-    return render({"services": services}, "json" if format == "json" else "yaml")
+    return {"services": services}
 
 
 # ------------------------------------------------------------------------------------------- lists
@@ -218,32 +211,8 @@ def _listed(project: Project, kind: str) -> str:
     return "".join(f"{name}\n" for name in found)
 
 
-def _found_variables(
-    files: Sequence[str], name: str, env_files: Sequence[str], directory: str
-) -> list[Variable]:
-    """The variables of all files, by name."""
-    from compose.errors import ComposeErrors
-    from compose.load import list_variables
-
-    said = settings()
-    place = directory or said.directory
-    try:
-        found = list_variables(
-            [*said.files, *files],
-            project_directory=Path(place) if place else None,
-            project_name=name or said.name or None,
-            env_files=[Path(each) for each in (*said.env_files, *env_files)],
-            environ=os.environ,
-            stdin=sys.stdin.read,
-        )
-    except ComposeErrors as errors:
-        raise explained(errors) from None
-    return sorted(found, key=lambda variable: variable.name)
-
-
 def _variables(found: Sequence[Variable], format: str) -> str:
     from cli.table import aligned
-    from compose.project import render
 
     if format in ("json", "yaml"):
         shown = {
@@ -257,7 +226,7 @@ def _variables(found: Sequence[Variable], format: str) -> str:
         }
         if format == "json":
             return json.dumps(shown, indent=4, ensure_ascii=False) + "\n"
-        return render(shown, "yaml")
+        return rendered(shown, format)
     lines = ["NAME\tREQUIRED\tDEFAULT VALUE\tALTERNATE VALUE"]
     for each in found:
         lines.append(f"{each.name}\t{str(each.required).lower()}\t{each.default}\t{each.alternate}")

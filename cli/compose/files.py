@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypedDict
 
 import click
 
@@ -15,23 +16,99 @@ from cli.app import warn
 from pyswarm.errors import Invalid
 
 if TYPE_CHECKING:
+    from compose.convert import StackSpecs
     from compose.errors import Problem
+    from compose.interpolate import Variable
     from compose.load import Passes
     from compose.project import Project
 
 _KEY = "pyswarm.compose"
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sources:
+    """What a project is read from, by the names of the options that say it. Reading raises Invalid with every problem,
+    each with the line that it is about when a person reads it."""
+
+    files: tuple[str, ...] = ()
+    """`-` is standard input."""
+    project_name: str = ""
+    env_files: tuple[str, ...] = ()
+    profiles: tuple[str, ...] = ()
+    project_directory: str = ""
+    strict: bool = False
+
+    @classmethod
+    def of(cls, options: Mapping[str, Any]) -> Sources:
+        """By a command's options, after those between `compose` and its name."""
+        before = settings().sources
+        return cls(
+            files=(*before.files, *options["files"]),
+            project_name=options.get("project_name") or before.project_name,
+            env_files=(*before.env_files, *options["env_files"]),
+            profiles=(*before.profiles, *options["profiles"]),
+            project_directory=options.get("project_directory") or before.project_directory,
+            strict=options.get("strict") or before.strict,
+        )
+
+    @property
+    def directory(self) -> Path | None:
+        return Path(self.project_directory) if self.project_directory else None
+
+    def project(self, passes: Passes | None = None) -> Project:
+        """Without `passes`, all of them run."""
+        from compose.load import ALL_PASSES, load_project
+
+        with explained():
+            return load_project(
+                self.files,
+                profiles=self.profiles,
+                strict=self.strict,
+                passes=passes or ALL_PASSES,
+                **self._around(),
+            )
+
+    def template(self, passes: Passes | None = None) -> dict[str, object]:
+        """The model with the variables left in place."""
+        from compose.load import ALL_PASSES, load_template
+
+        with explained():
+            return load_template(
+                self.files, profiles=self.profiles, passes=passes or ALL_PASSES, **self._around()
+            )
+
+    def variables(self) -> list[Variable]:
+        """The variables of all files, by name."""
+        from compose.load import list_variables
+
+        with explained():
+            return sorted(list_variables(self.files, **self._around()), key=lambda variable: variable.name)
+
+    def _around(self) -> _Around:
+        return _Around(
+            project_directory=self.directory,
+            project_name=self.project_name or None,
+            env_files=[Path(each) for each in self.env_files],
+            environ=os.environ,
+            stdin=sys.stdin.read,
+        )
+
+
+class _Around(TypedDict):
+    """What every reader of `compose.load` takes beside the files."""
+
+    project_directory: Path | None
+    project_name: str | None
+    env_files: Sequence[Path]
+    environ: Mapping[str, str]
+    stdin: Callable[[], str]
+
+
 @dataclass(slots=True)
 class Settings:
     """The options between `compose` and the command."""
 
-    files: tuple[str, ...] = ()
-    name: str = ""
-    env_files: tuple[str, ...] = ()
-    profiles: tuple[str, ...] = ()
-    directory: str = ""
-    strict: bool = False
+    sources: Sources = field(default_factory=Sources)
     ansi: str = "auto"
     progress: str = "auto"
     dry_run: bool = False
@@ -47,41 +124,23 @@ def settings() -> Settings:
     return found if isinstance(found, Settings) else Settings()
 
 
-def load(
-    files: Sequence[str],
-    *,
-    name: str | None = None,
-    env_files: Sequence[str] = (),
-    profiles: Sequence[str] = (),
-    directory: str = "",
-    strict: bool = False,
-    passes: Passes | None = None,
-) -> Project:
-    """The project in these files ("-" is standard input). Raises Invalid with every problem, each with the
-    line that it is about when a person reads it. Without `passes`, all of them run."""
+@contextmanager
+def explained() -> Generator[None]:
+    """Raise Compose's problems as one error, with excerpts on a terminal and a line each elsewhere."""
     from compose.errors import ComposeErrors
-    from compose.load import ALL_PASSES, load_project
 
     try:
-        return load_project(
-            [*files],
-            project_directory=Path(directory) if directory else None,
-            project_name=name,
-            env_files=[Path(each) for each in env_files],
-            environ=os.environ,
-            profiles=profiles,
-            strict=strict,
-            stdin=sys.stdin.read,
-            passes=passes or ALL_PASSES,
-        )
+        yield
     except ComposeErrors as errors:
-        raise explained(errors) from None
+        raise Invalid(errors.pretty() if sys.stderr.isatty() else str(errors)) from None
 
 
-def explained(errors: Invalid) -> Invalid:
-    """Compose's problems as one error, with excerpts on a terminal and a line each elsewhere."""
-    pretty = getattr(errors, "pretty", None)
-    return Invalid(str(pretty()) if pretty is not None and sys.stderr.isatty() else str(errors))
+def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Problem]:
+    """Those of reading and of converting, each once. Raises Invalid with them if `strict`."""
+    found = list(dict.fromkeys((*project.warnings, *specs.warnings)))
+    if strict and found:
+        raise Invalid("\n".join(str(each) for each in found))
+    return found
 
 
 def show_warnings(warnings: Sequence[Problem]) -> None:
@@ -90,62 +149,8 @@ def show_warnings(warnings: Sequence[Problem]) -> None:
         warn(f"warning: {each}")
 
 
-def loaded(
-    files: tuple[str, ...],
-    name: str,
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    directory: str,
-    strict: bool,
-    passes: Passes | None = None,
-) -> Project:
-    """The project by the options on either side of the command's name."""
-    said = settings()
-    return load(
-        (*said.files, *files),
-        name=name or said.name or None,
-        env_files=(*said.env_files, *env_files),
-        profiles=(*said.profiles, *profiles),
-        directory=directory or said.directory,
-        strict=strict or said.strict,
-        passes=passes,
-    )
-
-
-def template(
-    files: tuple[str, ...],
-    name: str,
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    directory: str,
-    format: str,
-    passes: Passes | None = None,
-) -> str:
-    """The model with the variables left in place."""
-    from compose.errors import ComposeErrors
-    from compose.load import ALL_PASSES, load_template
+def rendered(model: object, format: str | None) -> str:
+    """A model in canonical form as JSON, or else YAML."""
     from compose.project import render
 
-    said = settings()
-    place = directory or said.directory
-    try:
-        value = load_template(
-            [*said.files, *files],
-            project_directory=Path(place) if place else None,
-            project_name=name or said.name or None,
-            env_files=[Path(each) for each in (*said.env_files, *env_files)],
-            environ=os.environ,
-            profiles=(*said.profiles, *profiles),
-            stdin=sys.stdin.read,
-            passes=passes or ALL_PASSES,
-        )
-    except ComposeErrors as errors:
-        raise explained(errors) from None
-    return render(value, "json" if format == "json" else "yaml")
-
-
-def rendered(project: Project, format: str, *, keep_env_files: bool = False) -> str:
-    """The project in canonical form as YAML or JSON."""
-    from compose.project import render
-
-    return render(project.canonical(keep_env_files=keep_env_files), "json" if format == "json" else "yaml")
+    return render(model, "json" if format == "json" else "yaml")

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from cli.app import warn
-from cli.compose.files import Settings, explained, loaded, remember, settings, show_warnings
+from cli.compose.files import (
+    Settings,
+    Sources,
+    explained,
+    remember,
+    show_warnings,
+    warnings_of,
+)
 from cli.compose.session import ComposeCommand, refuse
-from cli.lazy import Entry, LazyGroup
-from pyswarm.errors import Invalid
+from cli.lazy import Entry, LazyGroup, option_set
 
 _UP, _LOOK, _RUN = "cli.compose.up", "cli.compose.look", "cli.compose.run"
 _IMAGES = "cli.compose.images"
@@ -105,19 +113,15 @@ class _Group(LazyGroup):
 @click.pass_context
 def compose(
     ctx: click.Context,
-    files: tuple[str, ...],
-    project_name: str,
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
     project_directory: str,
     workdir: str,
-    strict: bool,
     ansi: str,
     progress: str,
     parallel: int,
     dry_run: bool,
     all_resources: bool,
     compatibility: bool,
+    **options: Any,
 ) -> None:
     """Run a Compose project on one node, with docker compose's commands."""
     if all_resources:
@@ -126,56 +130,31 @@ def compose(
         refuse("--compatibility", "names are `project-service-1`, as docker compose makes them now")
     if parallel != -1:
         warn("warning: --parallel has no effect: the managers decide what runs in parallel")
-    remember(
-        ctx,
-        Settings(
-            files=files,
-            name=project_name,
-            env_files=env_files,
-            profiles=profiles,
-            directory=project_directory or workdir,
-            strict=strict,
-            ansi=ansi,
-            progress=progress,
-            dry_run=dry_run,
-        ),
-    )
+    sources = Sources(project_directory=project_directory or workdir, **options)
+    remember(ctx, Settings(sources=sources, ansi=ansi, progress=progress, dry_run=dry_run))
 
 
-file_option = click.option("-f", "--file", "files", multiple=True, metavar="FILE", hidden=True)
-env_file_option = click.option("--env-file", "env_files", multiple=True, metavar="FILE", hidden=True)
-profile_option = click.option("--profile", "profiles", multiple=True, hidden=True)
-directory_option = click.option("--project-directory", default="", hidden=True)
-strict_option = click.option("--strict", is_flag=True, help="Warnings are errors.")
+source_options = option_set(
+    click.option("-f", "--file", "files", multiple=True, metavar="FILE", hidden=True),
+    click.option("--env-file", "env_files", multiple=True, metavar="FILE", hidden=True),
+    click.option("--profile", "profiles", multiple=True, hidden=True),
+    click.option("--project-directory", default="", hidden=True),
+    click.option("--strict", is_flag=True, help="Warnings are errors."),
+)
+"""Those of the group that commands without a cluster take after their names, too: see `Sources.of`."""
 
 
 @compose.command()
-@file_option
-@env_file_option
-@profile_option
-@directory_option
-@strict_option
+@source_options
 @click.option("--stack", "as_stack", default="stack", help="Name to check the stack with.")
-def check(
-    files: tuple[str, ...],
-    env_files: tuple[str, ...],
-    profiles: tuple[str, ...],
-    project_directory: str,
-    strict: bool,
-    as_stack: str,
-) -> None:
+def check(as_stack: str, **options: Any) -> None:
     """Check Compose files and whether a stack can be made of them; exit code 1 if not."""
     from compose.convert import convert_stack
-    from compose.errors import ComposeErrors
 
-    project = loaded(files, "", env_files, profiles, project_directory, strict)
-    try:
+    sources = Sources.of(options)
+    project = sources.project()
+    with explained():
         specs = convert_stack(project, as_stack)
-    except ComposeErrors as errors:
-        raise explained(errors) from None
-    warnings = [*dict.fromkeys((*project.warnings, *specs.warnings))]
-    if warnings and (strict or settings().strict):
-        raise Invalid("\n".join(str(each) for each in warnings))
-    show_warnings(warnings)
+    show_warnings(warnings_of(project, specs, sources.strict))
     count = len(specs.services)
     click.echo(f"{count} service{'' if count == 1 else 's'}, no errors")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 import click
 
 from cli.app import App, current_app, warn
-from cli.compose.files import Settings, explained, load, settings, show_warnings
+from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.lazy import GoCommand
 from pyswarm.errors import Conflict, Invalid, NotFound
 
@@ -176,35 +176,27 @@ def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
     """The name and the project that the options say. With `needed` false, a name alone will do where there is no
     file."""
 
-    said = settings()
+    said = settings().sources
     if not needed and not said.files and (name := _named_alone(said)):
         return name, None
-    project = load(
-        said.files,
-        name=said.name or None,
-        env_files=said.env_files,
-        profiles=said.profiles,
-        directory=said.directory,
-        strict=said.strict,
-    )
+    project = said.project()
     return project.name, project
 
 
-def _named_alone(said: Settings) -> str:
+def _named_alone(said: Sources) -> str:
     """The project's name where there is no file to have it from: as told, or as the variables around it say."""
     from pathlib import Path
 
     from compose.errors import ComposeErrors
     from compose.start import begin, load_environment
 
-    place = Path(said.directory) if said.directory else None
     try:
-        begin([], place, said.env_files, os.environ)
+        begin([], said.directory, said.env_files, os.environ)
     except ComposeErrors:
         around = load_environment(
-            place or Path.cwd(), [Path(each).absolute() for each in said.env_files], os.environ
+            said.directory or Path.cwd(), [Path(each).absolute() for each in said.env_files], os.environ
         )
-        return said.name or around.get("COMPOSE_PROJECT_NAME", "")
+        return said.project_name or around.get("COMPOSE_PROJECT_NAME", "")
     return ""
 
 
@@ -212,15 +204,10 @@ def specs_of(project: Project) -> StackSpecs:
     """The project's specs as a stack's, images with their tags, and warnings shown. Raises Invalid."""
     from compose.convert import convert_stack
     from compose.deployment import with_tag
-    from compose.errors import ComposeErrors
 
-    try:
+    with explained():
         specs = convert_stack(project, project.name, one_machine=True)
-    except ComposeErrors as errors:
-        raise explained(errors) from None
-    shown = list(dict.fromkeys((*project.warnings, *specs.warnings)))
-    if settings().strict and specs.warnings:
-        raise Invalid("\n".join(str(each) for each in shown))
+    shown = warnings_of(project, specs, settings().sources.strict)
     show_warnings([each for each in shown if "has no effect: " not in each.message or _matters(each.path)])
     return replace(specs, services=tuple(map(with_tag, specs.services)))
 
