@@ -24,7 +24,7 @@ from cli.compose.files import settings
 from cli.compose.images import prepare
 from cli.compose.provider import given, providers
 from cli.compose.provider import run as provide
-from cli.compose.services import bring, request
+from cli.compose.services import UpOptions, bring, request
 from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
@@ -160,9 +160,8 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     if settings().progress == "auto" and options["quiet"]:
         settings().progress = "quiet"
     if needed and not options["no_deps"]:
-        await bring(
-            scope, local.only(specs, needed), {**_DEFAULTS, "remove_orphans": options["remove_orphans"]}
-        )
+        how = UpOptions(no_recreate=True, remove_orphans=options["remove_orphans"])
+        await bring(scope, local.only(specs, needed), how)
     else:
         await _resources(scope, specs)
     tty = not options["no_tty"] and not options["detach"] and terminals()
@@ -178,17 +177,6 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
         click.echo(made.spec.name)
         return 0
     return await _Foreground(scope, made, tty, stdin).run(remove=bool(options["remove"]))
-
-
-_DEFAULTS: Mapping[str, Any] = {
-    "build": False,
-    "no_build": False,
-    "pull": "policy",
-    "quiet_pull": False,
-    "scales": (),
-    "no_recreate": True,
-    "force_recreate": False,
-}
 
 
 def has_input() -> bool:

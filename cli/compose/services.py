@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any
 
 from cli.compose import local as local
@@ -36,33 +36,62 @@ if TYPE_CHECKING:
     from compose.convert import StackSpecs
 
 
-async def bring(
-    scope: Scope, specs: StackSpecs, options: Mapping[str, Any], names: Sequence[str] = ()
-) -> list[str]:
-    """Build, pull, run providers (those that `options["providers"]`, names of services, lead to), deploy, and begin
-    what has ended anew; ids of the services."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UpOptions:
+    """How services are brought up: the flags of `up` that others have, too."""
+
+    names: Sequence[str] = ()
+    """The services that were asked for by name."""
+    providers: Sequence[str] = ()
+    """Services whose providers are run."""
+    build: bool = False
+    no_build: bool = False
+    pull: str = "policy"
+    quiet_build: bool = False
+    quiet_pull: bool = False
+    scales: Sequence[str] = ()
+    no_start: bool = False
+    no_recreate: bool = False
+    force_recreate: bool = False
+    always_recreate_deps: bool = False
+    renew_anon_volumes: bool = False
+    remove_orphans: bool = False
+
+    @classmethod
+    def among(cls, **flags: Any) -> UpOptions:
+        """Those among all flags of a command."""
+        return cls(**{each.name: flags[each.name] for each in fields(cls) if each.name in flags})
+
+    def forces(self, service: str, stack: str) -> bool:
+        """Whether a service is to have new containers whatever has changed."""
+        asked = not self.names or service.removeprefix(f"{stack}_") in self.names
+        return self.force_recreate if asked else self.always_recreate_deps
+
+
+async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
+    """Build, pull, run providers, deploy, and begin what has ended anew; ids of the services."""
     images = await prepare(
         scope,
         specs,
-        build=bool(options["build"]),
-        no_build=bool(options["no_build"]),
-        pull=str(options["pull"]),
-        quiet_build=bool(options.get("quiet_build")),
-        quiet_pull=bool(options["quiet_pull"]),
+        build=options.build,
+        no_build=options.no_build,
+        pull=options.pull,
+        quiet_build=options.quiet_build,
+        quiet_pull=options.quiet_pull,
     )
     project = scope.loaded()
     specs = local.localized(specs, project, await scope.node(), images)
     specs = await unnamed.kept(scope, specs, images, renew=_renewed(options))
-    found = [] if options.get("no_start") else providers(project, options.get("providers", ()))
+    found = [] if options.no_start else providers(project, options.providers)
     if found:
         specs = given(specs, project, await provide(project, found, "up"))
     if not specs.services:
         return []
-    specs = local.scaled(specs, local.parse_scales(options["scales"]))
+    specs = local.scaled(specs, local.parse_scales(options.scales))
     local.check_ports(specs)
-    if options.get("no_start"):
+    if options.no_start:
         specs = replace(specs, services=tuple(_unstarted(scope, each) for each in specs.services))
-    if options["no_recreate"]:
+    if options.no_recreate:
         specs = _without_changes(scope, specs)
     former = {each.id for each in scope.tasks}
     answer = await scope.client.deploy(request(specs))
@@ -71,39 +100,32 @@ async def bring(
         if each.kind != "service":
             _report(each)
         elif (spec := wanted.get(each.name)) is not None:
-            forced = _is_forced(each.name, specs.stack, options, names)
+            forced = options.forces(each.name, scope.name)
             _report_containers(scope, spec, changed=each.action != "unchanged", forced=forced)
     for text in answer.warnings:
         note(text)
-    await _orphans(scope, bool(options["remove_orphans"]))
+    await _orphans(scope, options.remove_orphans)
     if settings().dry_run:
         return []
     await scope.refresh()
     mine = [each for each in scope.services if each.spec.name in wanted]
-    if not options.get("no_start"):
-        await _anew(scope, mine, former, specs, options, names)
+    if not options.no_start:
+        await _anew(scope, mine, former, options)
     return [each.id for each in mine]
 
 
-def _renewed(options: Mapping[str, Any]) -> unnamed.Renewed:
+def _renewed(options: UpOptions) -> unnamed.Renewed:
     """What `up` was told of volumes without a name."""
-    if not options.get("renew_anon_volumes"):
+    if not options.renew_anon_volumes:
         return "never"
-    return "always" if options["force_recreate"] else "changed"
+    return "always" if options.force_recreate else "changed"
 
 
 def request(specs: StackSpecs) -> DeployRequest:
     """To have all that the specs name; with --dry-run, to be told of it."""
-    return DeployRequest(
-        stack=specs.stack,
-        services=specs.services,
-        networks=specs.networks,
-        volumes=specs.volumes,
-        secrets=specs.secrets,
-        configs=specs.configs,
-        resolve_image="never",
-        dry_run=settings().dry_run,
-    )
+    from compose.deployment import request_of
+
+    return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
 
 
 _WORDS = {"create": "Created", "update": "Recreated", "remove": "Removed"}
@@ -132,14 +154,7 @@ def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced
         say("Container", container_name(spec, slot), word)
 
 
-def _is_forced(name: str, stack: str, options: Mapping[str, Any], names: Sequence[str]) -> bool:
-    """Whether a service is to have new containers whatever has changed. `names`: those that `up` was given."""
-    direct = {f"{stack}_{each}" for each in names}
-    forced = options["force_recreate"] and (not direct or name in direct)
-    return bool(forced or (options.get("always_recreate_deps") and direct and name not in direct))
-
-
-def _unstarted(scope: Scope, spec: Any) -> Any:
+def _unstarted(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
     """As it is in the cluster where it runs there, else stopped: what `create` makes."""
     running = next((each for each in scope.services if each.spec.name == spec.name), None)
     return spec if running is not None and wants(running) else local.stopped(spec)
@@ -171,12 +186,7 @@ async def _orphans(scope: Scope, remove: bool) -> None:
 
 
 async def _anew(
-    scope: Scope,
-    services: Sequence[Service],
-    former: Collection[str],
-    specs: StackSpecs,
-    options: Mapping[str, Any],
-    names: Sequence[str],
+    scope: Scope, services: Sequence[Service], former: Collection[str], options: UpOptions
 ) -> None:
     """New containers for services whose own have ended, or that are to be recreated. `former` are the tasks from
     before the deploy: a service that keeps none of them has new containers already."""
@@ -184,7 +194,7 @@ async def _anew(
         kept = [t for t in scope.tasks if t.service_id == each.id and t.id in former and up_to_date(each, t)]
         if not kept:
             continue
-        if _is_forced(each.spec.name, specs.stack, options, names) or ended(each, scope.tasks):
+        if options.forces(each.spec.name, scope.name) or ended(each, scope.tasks):
             await scope.amend(each, lambda spec: spec, force=True)
     await scope.refresh()
 

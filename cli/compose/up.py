@@ -11,7 +11,7 @@ from cli.compose import local as local
 from cli.compose.attach import Foreground
 from cli.compose.files import settings
 from cli.compose.provider import providers
-from cli.compose.services import begin, bring, needed_by, restarted
+from cli.compose.services import UpOptions, begin, bring, needed_by, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, refuse, say, specs_of
 from cli.compose.state import container_name, short_name
 from cli.compose.wait import standing_before, until_started
@@ -87,7 +87,7 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
     specs = _selected(scope, names, bool(options["no_deps"]))
     meant = [] if options["no_deps"] and names else names or list(scope.loaded().services)
     before = standing_before(scope)
-    ids = await bring(scope, specs, {**options, "providers": meant}, names)
+    ids = await bring(scope, specs, UpOptions.among(names=names, providers=meant, **options))
     if options["no_start"] or settings().dry_run:
         return None
     if options["detach"] or options["until_healthy"]:
@@ -181,7 +181,7 @@ async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
     """Create what services need, and do not start them: images, networks, volumes, and services that are stopped."""
     if options["build"] and options["no_build"]:
         raise Invalid("--build and --no-build are incompatible")
-    await bring(scope, _selected(scope, names, False), {**options, "no_start": True}, names)
+    await bring(scope, _selected(scope, names, False), UpOptions.among(names=names, no_start=True, **options))
 
 
 # ------------------------------------------------------------------------------------------- start, restart

@@ -27,7 +27,7 @@ from cli.archive import excluded, ignored_by
 from cli.compose import local as local
 from cli.compose.copy import NotCopied, unpack
 from cli.compose.files import settings
-from cli.compose.services import bring, restarted
+from cli.compose.services import UpOptions, bring, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
 from cli.compose.state import containers, short_name, stage, wants
 from cli.compose.wait import until_started
@@ -347,24 +347,11 @@ class Watcher:
 
     async def _rebuild(self, name: str) -> None:
         click.echo(f'Rebuilding service "{name}" after changes were detected...', err=True)
-        options = {**_REBUILD, "quiet_build": self._quiet}
         running = next((each.spec.mode.replicas for each in self._services(name)), 1)
-        ids = await bring(
-            self._scope, local.only(self._specs, [name]), {**options, "scales": (f"{name}={running}",)}
-        )
+        how = UpOptions(build=True, quiet_build=self._quiet, quiet_pull=True, scales=(f"{name}={running}",))
+        ids = await bring(self._scope, local.only(self._specs, [name]), how)
         await until_started(self._scope, ids)
         click.echo(f'service "{name}" successfully built and recreated', err=True)
-
-
-_REBUILD = {
-    "build": True,
-    "no_build": False,
-    "pull": "policy",
-    "quiet_pull": True,
-    "no_recreate": False,
-    "force_recreate": False,
-    "remove_orphans": False,
-}
 
 
 def archive(copies: Sequence[tuple[str, str]]) -> IO[bytes]:
@@ -411,7 +398,7 @@ async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tupl
     specs = specs_of(project)
     if not no_up:
         wanted = local.only(specs, local.closure(project, names)) if names else specs
-        ids = await bring(scope, wanted, {**_REBUILD, "build": False, "scales": (), "quiet_build": quiet})
+        ids = await bring(scope, wanted, UpOptions(quiet_build=quiet, quiet_pull=True))
         await until_started(scope, ids)
     asyncio.get_running_loop().add_signal_handler(signal.SIGINT, _end)
     await Watcher(scope, specs, found, quiet).run()
