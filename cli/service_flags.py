@@ -413,17 +413,12 @@ def _files(refs: tuple[Any, ...], flags: Flags, kind: str) -> tuple[Any, ...]:
     return (*(ref for ref in kept if ref.target not in targets), *added)
 
 
-def _capability(name: str) -> str:
-    upper = name.upper()
-    return upper if upper == "ALL" or upper.startswith("CAP_") else f"CAP_{upper}"
-
-
 def _capabilities(spec: ContainerSpec, flags: Flags) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Adding what was dropped undoes the drop, and the other way round, as docker's update does."""
     if not flags["cap_add"] and not flags["cap_drop"]:
         return spec.cap_add, spec.cap_drop
-    adding = [_capability(name) for name in flags["cap_add"] or ()]
-    dropping = [_capability(name) for name in flags["cap_drop"] or ()]
+    adding = [values.capability(name) for name in flags["cap_add"] or ()]
+    dropping = [values.capability(name) for name in flags["cap_drop"] or ()]
     add, drop = set(spec.cap_add), set(spec.cap_drop)
     if "RESET" in (name.removeprefix("CAP_") for name in adding):
         add, adding = set(), [name for name in adding if name != "CAP_RESET"]

@@ -129,9 +129,7 @@ class Foreground:
         found = standing(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
         if problems := obstacles(found, services, self._scope.tasks, self._ill):
             raise NotStarted("\n".join(problems))
-        return not found.waiting and all(
-            not alive(each.task.status.state) and not each.restarts for each in mine
-        )
+        return not found.waiting and all(each.over for each in mine)
 
     def _counts(self, each: Container) -> bool:
         """Whether the end of this container is one that makes the others stop."""

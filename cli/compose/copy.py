@@ -14,7 +14,7 @@ import click
 
 from cli.compose.files import settings
 from cli.compose.session import ComposeCommand, Scope, in_project, say
-from cli.compose.state import containers, stage
+from cli.compose.state import containers
 from cli.execute import output
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Task
@@ -76,7 +76,7 @@ def _targets(scope: Scope, service: str, index: int, everything: bool) -> list[T
     if not everything:
         return [scope.running(service, index)]
     found = containers(scope.chosen([service], one_offs=True), scope.tasks)
-    return [each.task for each in found if stage(each.task) in ("started", "healthy")]
+    return [each.task for each in found if each.runs]
 
 
 async def _is_directory(scope: Scope, task: Task, path: str) -> bool:
@@ -100,12 +100,12 @@ async def _upload(scope: Scope, task: Task, here: str, inside: str, keep: bool, 
         await output(scope.client, task.id, ("mkdir", "-p", inside))
     with tempfile.TemporaryFile() as file:
         with tarfile.open(fileobj=file, mode="w", dereference=follow) as tar:
-            tar.add(path, arcname=name, filter=None if keep else _anonymous)
+            tar.add(path, arcname=name, filter=None if keep else owned_by_root)
         file.seek(0)
         await unpack(scope, task, file, place)
 
 
-def _anonymous(info: tarfile.TarInfo) -> tarfile.TarInfo:
+def owned_by_root(info: tarfile.TarInfo) -> tarfile.TarInfo:
     """Owned by root in the container, as docker compose has it without --archive."""
     info.uid = info.gid = 0
     info.uname = info.gname = ""

@@ -15,7 +15,7 @@ from cli.compose.provider import providers
 from cli.compose.provider import run as provide
 from cli.compose.services import discard, halt
 from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
-from cli.compose.state import containers, is_one_off, short_name, stage
+from cli.compose.state import containers, is_one_off, short_name
 from cli.compose.wait import signal_tasks
 from pyswarm import nodes
 from pyswarm.errors import Conflict, NotFound, PyswarmError
@@ -164,7 +164,7 @@ async def _paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
     found = containers(scope.chosen(names), scope.tasks)
     verb = "Pausing" if paused else "Unpausing"
     for each in found:
-        if stage(each.task) not in ("started", "healthy") or each.task.status.paused == paused:
+        if not each.runs or each.task.status.paused == paused:
             continue
         if settings().dry_run:
             say("Container", each.name, verb)
@@ -183,7 +183,7 @@ async def _paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
 async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, ...]) -> None:
     """Force stop service containers. One that SIGKILL has ended is not restarted."""
     chosen = scope.chosen(names, one_offs=not names)
-    running = [each for each in containers(chosen, scope.tasks) if stage(each.task) in ("started", "healthy")]
+    running = [each for each in containers(chosen, scope.tasks) if each.runs]
     if not running:
         warn("no container to kill")
     if settings().dry_run:

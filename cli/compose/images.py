@@ -60,8 +60,7 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
     if settings().dry_run:
         return
     asked = PullImage(reference=reference, auth=credentials.registry_auth(reference))
-    lines: list[str] = []
-    await nodes.ask(scope.client, asked, node=await scope.node(), say=lines.append)
+    await nodes.ask(scope.client, asked, node=await scope.node())
     if not quiet:
         say("Image", reference, "Pulled")
 

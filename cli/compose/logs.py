@@ -12,9 +12,8 @@ import click
 
 from cli import logs as plain
 from cli.app import warn
-from cli.compose.local import SERVICE_LABEL
 from cli.compose.session import ComposeCommand, Scope, coloured, in_project
-from cli.compose.state import colour, containers, is_one_off, short_name
+from cli.compose.state import colour, containers, is_one_off, short_name, slots
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import NotFound, Unavailable
@@ -46,17 +45,12 @@ class Printer:
         self._names: dict[str, str] = {}
         self._colour: dict[str, str] = {}
         self._width = 0
-        for service in services:
-            self.know(service)
-
-    def know(self, service: Service) -> None:
-        """A service whose lines may come."""
-        if service.id in self._names:
-            return
-        self._names[service.id] = service.spec.name if is_one_off(service) else f"{short_name(service)}-%d"
-        self._colour[service.id] = colour(len(self._colour))
-        slots = service.spec.mode.replicas if service.spec.mode.kind == "replicated" else 1
-        self._width = max(self._width, len(self._name(service.id, max(slots, 1))))
+        for index, service in enumerate(services):
+            self._names[service.id] = (
+                service.spec.name if is_one_off(service) else f"{short_name(service)}-%d"
+            )
+            self._colour[service.id] = colour(index)
+            self._width = max(self._width, len(self._name(service.id, slots(service))))
 
     def _name(self, service_id: str, slot: int) -> str:
         return self._names.get(service_id, service_id).replace("%d", str(slot or 1))
@@ -153,13 +147,3 @@ async def logs(
     )
     async for message in scope.client.logs(request):
         printer.write(message)
-
-
-def attached(services: Sequence[Service], only: Sequence[str], without: Sequence[str]) -> list[Service]:
-    """The services whose lines `up` shows: those of `--attach`, or all, but not those of `--no-attach`."""
-    return [
-        each
-        for each in services
-        if (not only or each.spec.labels.get(SERVICE_LABEL) in only)
-        and each.spec.labels.get(SERVICE_LABEL) not in without
-    ]

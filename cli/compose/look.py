@@ -14,13 +14,13 @@ from cli import task
 from cli.app import connected, format_option, no_trunc_option, quiet_option
 from cli.compose.local import FILES_LABEL, PROJECT_LABEL
 from cli.compose.session import ComposeCommand, Scope, in_project
-from cli.compose.state import Container, containers, exit_code, short_name
+from cli.compose.state import Container, container_of, containers, exit_code, short_name
 from cli.table import Layout, formatted, row
 from pyswarm import container_state, human
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.gotemplate import Struct, Time
-from pyswarm.objects import Service, Task, alive
+from pyswarm.objects import Service, Task
 from pyswarm.specs import STACK_LABEL, PortConfig
 
 if TYPE_CHECKING:
@@ -36,17 +36,12 @@ VOLUMES = Layout(columns=("Driver", "Name"), headers={"Name": "VOLUME NAME"}, qu
 _STATUSES = ("paused", "restarting", "removing", "running", "dead", "created", "exited")
 
 
-def ports(published: Sequence[PortConfig], exposed: Sequence[PortConfig] = ()) -> str:
-    """`0.0.0.0:8080->80/tcp, 53/udp`."""
-    open_ports = {(p.target_port, p.protocol) for p in published}
-    shown = [
+def ports(published: Sequence[PortConfig]) -> str:
+    """`0.0.0.0:53->53/udp, 0.0.0.0:8080->80/tcp`."""
+    return ", ".join(
         f"{p.host_ip or '0.0.0.0'}:{p.published_port}->{p.target_port}/{p.protocol}"
         for p in sorted(published, key=lambda p: (p.target_port, p.protocol, p.published_port))
-    ]
-    shown += [
-        f"{p.target_port}/{p.protocol}" for p in exposed if (p.target_port, p.protocol) not in open_ports
-    ]
-    return ", ".join(shown)
+    )
 
 
 def container_row(each: Container, now: float, full: bool) -> Struct:
@@ -250,7 +245,7 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
         before, known[found.id] = known.get(found.id), found
         action = "destroy" if event.action == "remove" else moment(before, found)
         if action:
-            _show_event(containers([services[found.service_id]], [found])[0], action, event.time, as_json)
+            _show_event(container_of(services[found.service_id], found), action, event.time, as_json)
 
 
 def _meant(service: Service, project: str, names: Sequence[str]) -> bool:
@@ -310,7 +305,7 @@ async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
         if not mine:
             raise NotFound(f"no containers for project {scope.name}: {', '.join(names)}")
         for each in mine:
-            if alive(each.task.status.state) or each.restarts or each.task.id in told:
+            if not each.over or each.task.id in told:
                 continue
             told[each.task.id] = exit_code(each.task)
             click.echo(f'container "{each.name}" exited with status code {exit_code(each.task)}')

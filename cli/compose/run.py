@@ -11,7 +11,7 @@ import contextlib
 import os
 import shutil
 import signal
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -242,18 +242,12 @@ def _wanted(
         labels=values.pairs(options["label"]),
         user=options["user"],
         workdir=options["workdir"],
-        cap_add=_capabilities(options["cap_add"]),
-        cap_drop=_capabilities(options["cap_drop"]),
+        cap_add=tuple(map(values.capability, options["cap_add"])),
+        cap_drop=tuple(map(values.capability, options["cap_drop"])),
         aliases=bool(options["use_aliases"]),
         tty=tty,
         stdin=stdin,
         attached=not options["detach"],
-    )
-
-
-def _capabilities(names: Sequence[str]) -> tuple[str, ...]:
-    return tuple(
-        each if each.startswith("CAP_") or each == "ALL" else f"CAP_{each}" for each in map(str.upper, names)
     )
 
 
@@ -289,10 +283,9 @@ async def _create(scope: Scope, spec: ServiceSpec) -> Service:
 async def _task_of(scope: Scope, made: Service) -> Task | None:
     """The one-off's task, once there is one. Raises NotStarted for what cannot start."""
     await scope.refresh()
-    problems = [text for text in blocked(scope.services, scope.tasks) if made.spec.depends_on and text]
-    if problems:
+    if made.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
         raise NotStarted("\n".join(problems))
-    found = containers([made], [each for each in scope.tasks if each.service_id == made.id])
+    found = containers([made], scope.tasks)
     if not found:
         return None
     task = found[0].task

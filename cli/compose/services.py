@@ -20,7 +20,6 @@ from cli.compose.state import (
     is_one_off,
     of_service,
     short_name,
-    stage,
     wants,
 )
 from cli.compose.wait import until_ended, until_started
@@ -139,9 +138,7 @@ def _report(action: DeployAction) -> None:
 def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
     """A line for each container of a service: what becomes of it."""
     former = next((each for each in scope.services if each.spec.name == spec.name), None)
-    had = (
-        {each.name: each for each in of_service([former], scope.tasks, former)} if former is not None else {}
-    )
+    had = {each.name: each for each in of_service(former, scope.tasks)} if former is not None else {}
     same = former is not None and not forced and (not changed or former.spec.task == spec.task)
     for slot in range(1, spec.mode.replicas + 1):
         current = had.get(container_name(spec, slot))
@@ -232,8 +229,8 @@ async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:
 
 async def restarted(scope: Scope, service: Service, grace: float | None = None) -> None:
     """Restart a service's containers: those that run keep what was written into them. Returns when all run."""
-    mine = of_service([service], scope.tasks, service)
-    again = [each for each in mine if stage(each.task) in ("started", "healthy")]
+    mine = of_service(service, scope.tasks)
+    again = [each for each in mine if each.runs]
     if service.spec.stopped or len(again) < max(1, len(mine)):
         old = {each.task.id for each in mine}
         await scope.amend(service, local.started, force=True)

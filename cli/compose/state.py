@@ -31,12 +31,21 @@ class Container:
     task: Task
     owner: Service | None = None
     """The service that it is a container of, where that was asked for."""
-    one_off: bool = False
 
     @property
     def short(self) -> str:
         """What stands before its lines of log: `web-1`."""
         return self.name.removeprefix(f"{self.task.service_labels.get(STACK_LABEL, '')}-")
+
+    @property
+    def runs(self) -> bool:
+        """Whether it has a process, healthy or not."""
+        return stage(self.task) in ("started", "healthy")
+
+    @property
+    def over(self) -> bool:
+        """Whether it has ended for good."""
+        return terminal(self.task.status.state) and not self.restarts
 
     @property
     def restarts(self) -> bool:
@@ -76,14 +85,13 @@ def containers(services: Sequence[Service], tasks: Iterable[Task]) -> list[Conta
         other = newest.get(key)
         if other is None or (other.meta.created_at, other.id) < (task.meta.created_at, task.id):
             newest[key] = task
-    found = [_container(by_id[task.service_id], task) for task in newest.values()]
+    found = [container_of(by_id[task.service_id], task) for task in newest.values()]
     return sorted(found, key=lambda each: (human.natural(each.name), each.task.id))
 
 
-def _container(service: Service, task: Task) -> Container:
-    once = is_one_off(service)
-    name = service.spec.name if once else container_name(service.spec, task.slot or 1)
-    return Container(name=name, service=short_name(service), task=task, owner=service, one_off=once)
+def container_of(service: Service, task: Task) -> Container:
+    name = service.spec.name if is_one_off(service) else container_name(service.spec, task.slot or 1)
+    return Container(name=name, service=short_name(service), task=task, owner=service)
 
 
 def stage(task: Task) -> Stage:
@@ -116,22 +124,15 @@ def slots(service: Service) -> int:
     return service.spec.mode.replicas if service.spec.mode.kind == "replicated" else 0
 
 
-def of_service(services: Sequence[Service], tasks: Sequence[Task], service: Service) -> list[Container]:
+def of_service(service: Service, tasks: Sequence[Task]) -> list[Container]:
     """The containers of one service that belong to its slots of now."""
-    return [
-        each
-        for each in containers(services, tasks)
-        if each.task.service_id == service.id and each.task.slot <= max(slots(service), 1)
-    ]
+    return [each for each in containers([service], tasks) if each.task.slot <= max(slots(service), 1)]
 
 
 def ended(service: Service, tasks: Sequence[Task]) -> bool:
     """Whether a service that should have containers has one that ended for good: `up` and `start` begin it
     anew."""
-    mine = of_service([service], tasks, service)
-    return wants(service) > 0 and any(
-        stage(each.task) in ("exited", "failed") and not each.restarts for each in mine
-    )
+    return wants(service) > 0 and any(each.over for each in of_service(service, tasks))
 
 
 def colour(index: int) -> str:

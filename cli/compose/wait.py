@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from cli.app import warn
 from cli.compose.session import Scope, say
-from cli.compose.state import Container, containers, exit_code, of_service, stage, wants
+from cli.compose.state import Container, container_of, containers, exit_code, of_service, stage, wants
 from cli.removal import heard_of
 from pyswarm import nodes
 from pyswarm.errors import NotFound, PyswarmError
@@ -53,7 +53,7 @@ def standing(
     waiting: list[str] = []
     failed: list[str] = []
     for service in services:
-        mine = [c for c in of_service([service], tasks, service) if up_to_date(service, c.task)]
+        mine = [c for c in of_service(service, tasks) if up_to_date(service, c.task)]
         for each in mine:
             completed = (
                 service.spec.name in completing and stage(each.task) == "exited" and not exit_code(each.task)
@@ -107,10 +107,8 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
             target = by_name.get(dependency.service)
             if target is None or not dependency.required:
                 continue
-            for each in of_service([target], tasks, target):
-                if stage(each.task) not in ("exited", "failed") or each.restarts:
-                    continue
-                if not up_to_date(target, each.task):
+            for each in of_service(target, tasks):
+                if not each.over or not up_to_date(target, each.task):
                     continue
                 completed = dependency.condition == "service_completed_successfully"
                 if completed and exit_code(each.task) == 0:
@@ -152,7 +150,7 @@ def unhealthy(
             and task.id not in before
             and up_to_date(service, task)
         ]
-        names = sorted({each.name for task in mine for each in containers([service], [task])})
+        names = sorted({container_of(service, task).name for task in mine})
         if service.spec.name in needed:
             found += [f"dependency failed to start: container {name} is unhealthy" for name in names]
         elif service.id in ids:
@@ -294,12 +292,9 @@ async def until_ended(
 
 def _living(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
     """Every task that has a process, or may have one soon; older ones of a slot too."""
-    found: list[Container] = []
     by_id = {service.id: service for service in services}
-    for task in tasks:
-        if task.service_id in by_id and alive(task.status.state):
-            found += containers([by_id[task.service_id]], [task])
-    return found
+    mine = (task for task in tasks if task.service_id in by_id)
+    return [container_of(by_id[task.service_id], task) for task in mine if alive(task.status.state)]
 
 
 async def signal_tasks(scope: Scope, tasks: Sequence[Task], signal: str) -> list[str]:

@@ -25,7 +25,7 @@ import click
 
 from cli.archive import excluded, ignored_by
 from cli.compose import local as local
-from cli.compose.copy import NotCopied, unpack
+from cli.compose.copy import NotCopied, owned_by_root, unpack
 from cli.compose.files import settings
 from cli.compose.services import UpOptions, bring, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
@@ -320,7 +320,7 @@ class Watcher:
 
     def _tasks(self, name: str) -> list[Task]:
         found = containers(self._services(name), self._scope.tasks)
-        return [each.task for each in found if stage(each.task) in ("started", "healthy")]
+        return [each.task for each in found if each.runs]
 
     def _starting(self, name: str) -> bool:
         """Whether a container of the service is on its way."""
@@ -362,9 +362,7 @@ def archive(copies: Sequence[tuple[str, str]]) -> IO[bytes]:
             if not os.path.lexists(here):
                 continue
             try:
-                info = tar.gettarinfo(here, arcname=inside.lstrip("/"))
-                info.uid = info.gid = 0
-                info.uname = info.gname = ""
+                info = owned_by_root(tar.gettarinfo(here, arcname=inside.lstrip("/")))
                 if info.isreg():
                     with open(here, "rb") as data:
                         tar.addfile(info, data)
