@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import io
 import os
 import shutil
 import signal
@@ -12,6 +13,7 @@ import termios
 import threading
 import tty
 from collections.abc import AsyncIterator, Generator, Sequence
+from dataclasses import replace
 from typing import IO, TYPE_CHECKING
 
 import click
@@ -75,7 +77,6 @@ def exec_command(
         raise Invalid("the input device is not a TTY: leave out -t")
     app: App = current_app()
     keys = Keys(detach_keys)
-    size = shutil.get_terminal_size()
 
     async def work(client: Client) -> int:
         task = await running_task(client, name)
@@ -88,8 +89,6 @@ def exec_command(
             tty=tty,
             stdin=interactive and not detach,
             privileged=privileged,
-            rows=size.lines if tty else 0,
-            cols=size.columns if tty else 0,
         )
         return await attach(client, start, keys, detach=detach)
 
@@ -113,7 +112,10 @@ def _raw(enabled: bool) -> Generator[None]:
 async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, detach: bool = False) -> int:
     """Run the command with this process's streams; returns its exit code. With `detach`, or when the `keys` are
     typed on a terminal, it is left to itself."""
-    queue: asyncio.Queue[ExecInputMessage | None] = asyncio.Queue(64)
+    if start.tty:
+        size = shutil.get_terminal_size()
+        start = replace(start, rows=size.lines, cols=size.columns)
+    queue: asyncio.Queue[ExecInputMessage] = asyncio.Queue(64)
     loop = asyncio.get_running_loop()
     if detach:
         queue.put_nowait(ExecInputMessage(kind="detach"))
@@ -121,39 +123,39 @@ async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, 
         typed = (keys or Keys(DETACH_KEYS)) if start.tty else None
         threading.Thread(target=_pump, args=(loop, queue, typed), daemon=True).start()
     resizes = (signal.SIGWINCH,) if start.tty else ()
-    code = 0
     with handling(resizes, lambda _: _resize(queue)), _raw(start.tty and start.stdin):
-        async with contextlib.aclosing(client.exec(_inputs(start, queue))) as messages:
-            async for message in messages:
-                if message.kind == "exit":
-                    code = int(message.data or b"0")
-                    break
-                out = sys.stderr.buffer if message.kind == "stderr" else sys.stdout.buffer
-                out.write(message.data)
-                out.flush()
+        code = await _run(client, _inputs(start, queue), sys.stdout.buffer, sys.stderr.buffer)
     if keys is not None and keys.complete:
         raise Conflict("read escape sequence: the command goes on without you")
     return code
 
 
+async def _run(
+    client: Client, inputs: AsyncIterator[ExecInputMessage], out: IO[bytes], err: IO[bytes]
+) -> int:
+    """Write what a command says, as it comes; returns its exit code."""
+    async with contextlib.aclosing(client.exec(inputs)) as messages:
+        async for message in messages:
+            if message.kind == "exit":
+                return int(message.data or b"0")
+            stream = err if message.kind == "stderr" else out
+            stream.write(message.data)
+            stream.flush()
+    return 0
+
+
 async def _inputs(
-    start: ExecStart, queue: asyncio.Queue[ExecInputMessage | None]
+    start: ExecStart, queue: asyncio.Queue[ExecInputMessage]
 ) -> AsyncIterator[ExecInputMessage]:
     yield ExecInputMessage(start=start, kind="start")
     while True:
-        message = await queue.get()
-        if message is None:
-            yield ExecInputMessage(kind="eof")
-            continue
-        yield message
+        yield await queue.get()
 
 
-def _pump(
-    loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage | None], keys: Keys | None
-) -> None:
+def _pump(loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage], keys: Keys | None) -> None:
     """Standard input into the queue, from a thread of its own: a regular file cannot be waited for."""
 
-    def put(message: ExecInputMessage | None) -> None:
+    def put(message: ExecInputMessage) -> None:
         asyncio.run_coroutine_threadsafe(queue.put(message), loop).result()
 
     with contextlib.suppress(RuntimeError):
@@ -164,10 +166,10 @@ def _pump(
             if keys is not None and keys.complete:
                 put(ExecInputMessage(kind="detach"))
                 return
-        put(None)
+        put(ExecInputMessage(kind="eof"))
 
 
-def _resize(queue: asyncio.Queue[ExecInputMessage | None]) -> None:
+def _resize(queue: asyncio.Queue[ExecInputMessage]) -> None:
     size = shutil.get_terminal_size()
     message = ExecInputMessage(kind="resize", data=f"{size.lines}x{size.columns}".encode())
     with contextlib.suppress(asyncio.QueueFull):
@@ -187,19 +189,9 @@ async def output(
 ) -> tuple[int, bytes, bytes]:
     """Run a command in a task; (exit code, output, errors). With `sink` the output goes there."""
     start = ExecStart(task=task, argv=tuple(argv), stdin=stdin is not None)
-    out, err, code = bytearray(), bytearray(), 0
-    async with contextlib.aclosing(client.exec(_fed(start, stdin))) as messages:
-        async for message in messages:
-            if message.kind == "exit":
-                code = int(message.data or b"0")
-                break
-            if message.kind == "stderr":
-                err += message.data
-            elif sink is not None:
-                sink.write(message.data)
-            else:
-                out += message.data
-    return code, bytes(out), bytes(err)
+    out, err = io.BytesIO(), io.BytesIO()
+    code = await _run(client, _fed(start, stdin), sink or out, err)
+    return code, out.getvalue(), err.getvalue()
 
 
 async def _fed(start: ExecStart, stdin: IO[bytes] | None) -> AsyncIterator[ExecInputMessage]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import shutil
 import signal
 from collections.abc import Mapping
 from dataclasses import replace
@@ -88,7 +87,6 @@ async def exec_command(
     tty = not no_tty and not detach and terminals()
     if want_tty and not tty and not no_tty and not detach:
         raise Invalid("the input device is not a TTY: leave out -t")
-    size = shutil.get_terminal_size()
     start = ExecStart(
         task=scope.running(name, index).id,
         argv=argv,
@@ -98,8 +96,6 @@ async def exec_command(
         tty=tty,
         stdin=interactive and not detach,
         privileged=privileged,
-        rows=size.lines if tty else 0,
-        cols=size.columns if tty else 0,
     )
     if settings().dry_run:
         say("Container", f"{scope.name}-{name}", "Executing")
@@ -366,14 +362,11 @@ class _Foreground:
         from cli.execute import attach
         from pyswarm.detaching import DETACH_KEYS, Keys
 
-        size = shutil.get_terminal_size()
         start = ExecStart(
             task=task.id,
             attach=True,
             tty=self._tty,
             stdin=self._stdin,
-            rows=size.lines if self._tty else 0,
-            cols=size.columns if self._tty else 0,
         )
         keys = Keys(DETACH_KEYS)
         try:
@@ -421,14 +414,11 @@ async def attach_command(
     task = scope.running(name, index)
     container = task.spec.container
     tty = container.tty and terminals()
-    size = shutil.get_terminal_size()
     start = ExecStart(
         task=task.id,
         attach=True,
         tty=tty,
         stdin=container.open_stdin and not no_stdin,
-        rows=size.lines if tty else 0,
-        cols=size.columns if tty else 0,
     )
     sending = Background()
 
