@@ -51,6 +51,13 @@ class App:
     def socket(self) -> Path:
         return self.run_dir / SOCKET_NAME
 
+    @property
+    def is_local(self) -> bool:
+        """Whether nothing names another manager than this machine's."""
+        from cli import contexts
+
+        return not self.host and (self.context or contexts.current()) == contexts.DEFAULT
+
     def now(self) -> float:
         return self.clock.now()
 
@@ -70,7 +77,6 @@ class App:
         """This node's manager. Where nobody else starts it, this does; where it should run and does not, the error
         says what its log says."""
         from pyswarm.client import Client
-        from pyswarm.errors import Unavailable
 
         if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():
             from cli.machine import initializing
@@ -124,10 +130,9 @@ class App:
     def run_at_once(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """The same for work that makes single calls, one after the other, and changes nothing: without an event loop,
         which takes longer to start than the manager to answer, where the manager is on this machine."""
-        from cli import contexts
         from pyswarm.local_calls import NotUnderstood
 
-        if self.host or (self.context or contexts.current()) != contexts.DEFAULT:
+        if not self.is_local:
             return self.run(work)
         try:
             self._with_client(work, at_once=True).send(None)

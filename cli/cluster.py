@@ -387,11 +387,10 @@ def info(format: str) -> None:
 def _alone(app: App) -> tuple[str, InfoResponse] | None:
     """What this machine says of itself where no manager of its own answers, as docker's states: inactive, locked, or
     an active worker. None when a manager should have answered, or this user may not look."""
-    from cli import contexts
     from pyswarm import nodeconfig
     from pyswarm.api import InfoResponse
 
-    if app.host or (app.context or contexts.current()) != contexts.DEFAULT:
+    if not app.is_local:
         return None
     version = __version__
     try:
@@ -528,11 +527,8 @@ def version(format: str) -> None:
 
 
 def _server(app: App) -> tuple[Mapping[str, Any] | None, PyswarmError | None]:
-    async def ask(client: Client) -> InfoResponse:
-        return await client.info()
-
     try:
-        found = app.run(ask)
+        found = app.run(lambda client: client.info())
     except PyswarmError as error:
         return None, error
     return {

@@ -215,10 +215,7 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, node: str
     async def fetch(ref: str) -> Struct:
         return Struct(structs.image(await nodes.ask(client, InspectImage(name=ref), node=target)))
 
-    def same(found: Struct) -> Struct:
-        return found
-
-    await inspection.inspect(names, fetch, same, format, strict=True)
+    await inspection.inspect(names, fetch, lambda found: found, format, strict=True)
 
 
 # ------------------------------------------------------------------------------------------- changing

@@ -140,13 +140,7 @@ def cli(
     if debug or log_level != "warning":
         import logging
 
-        logging.basicConfig(level=logging.DEBUG if debug else _python_level(log_level))
-
-
-def _python_level(name: str) -> int:
-    import logging
-
-    return {"fatal": logging.CRITICAL}.get(name) or logging.getLevelNamesMapping()[name.upper()]
+        logging.basicConfig(level=logging.DEBUG if debug else log_level.upper())
 
 
 def main(args: Sequence[str] | None = None) -> NoReturn:

@@ -218,11 +218,7 @@ async def inspect(client: Client, networks: tuple[str, ...], format: str, verbos
         members = structs.network_services(found, await client.services(), tasks, await client.nodes())
         return structs.network(found, members)
 
-    await inspection.inspect(networks, fetch, _same, format, strict=True)
-
-
-def _same(struct: Struct) -> Struct:
-    return struct
+    await inspection.inspect(networks, fetch, lambda found: found, format, strict=True)
 
 
 @network.command("rm")
@@ -261,5 +257,4 @@ async def prune_unused(client: Client, chosen: pruning.Chosen, failures: inspect
         with failures.kept():
             await client.remove("network", found.id)
             removed.append(found.spec.name)
-    if removed:
-        click.echo("Deleted Networks:\n" + "".join(f"{name}\n" for name in removed))
+    pruning.tell("Networks", removed)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
@@ -96,20 +96,12 @@ async def ps(
 ) -> None:
     """List tasks running on one or more nodes, defaults to current node."""
 
-    async def fetch(ref: str) -> Node:
-        return await client.get(Node, ref)
-
-    found, errors = await inspection.gather(nodes or ("self",), fetch)
+    found, errors = await inspection.gather(nodes or ("self",), lambda ref: client.get(Node, ref))
     if found:
         wanted = [("node", each.id) for each in found]
         tasks = await client.tasks([*wanted, *values.filters(filters)])
         await show_tasks(client, tasks, **shown)
     inspection.finish(errors)
-
-
-async def _change(client: Client, ref: str, **changes: Any) -> Node:
-    found = await client.get(Node, ref)
-    return cast("Node", await client.update(found, replace(found.spec, **changes)))
 
 
 @node.command()
@@ -171,7 +163,7 @@ async def _staying(client: Client, node: Node) -> Sequence[str]:
     return told
 
 
-async def _roles(client: Client, names: Sequence[str], role: str) -> None:
+async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:
     """The node that is asked comes last: once it is no manager, it answers no more."""
     failures = inspection.Failures()
     own = await client.get(Node, "self")
@@ -181,12 +173,12 @@ async def _roles(client: Client, names: Sequence[str], role: str) -> None:
     failures.finish()
 
 
-async def _give_role(client: Client, name: str, role: str) -> str:
+async def _give_role(client: Client, name: str, role: Literal["worker", "manager"]) -> str:
     """What docker says of it."""
     found = await client.get(Node, name)
     if found.spec.role == role:
         return f"Node {name} is already a {role}."
-    await _change(client, found.id, role=role)
+    await client.update(found, replace(found.spec, role=role))
     if role == "manager":
         return f"Node {name} promoted to a manager in the swarm."
     return f"Manager {name} demoted in the swarm."

@@ -43,7 +43,7 @@ class Noun(Generic[T]):
     kind: Literal["secret", "config"]
     cls: type[T]
     struct: Callable[[T], Struct]
-    pretty: Callable[[T, float], str]
+    pretty: Callable[[T], str]
 
     @property
     def layout(self) -> Layout:
@@ -148,13 +148,14 @@ def _inspect(noun: Noun[T]) -> click.Command:
     @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
     @looking
     async def inspect(client: Client, names: tuple[str, ...], format: str, human_friendly: bool) -> None:
-        async def fetch(ref: str) -> T:
-            return await client.get(noun.cls, ref)
 
-        def text(found: T) -> str:
-            return noun.pretty(found, current_app().now())
-
-        await inspection.inspect(names, fetch, noun.struct, format, text if human_friendly else None)
+        await inspection.inspect(
+            names,
+            lambda ref: client.get(noun.cls, ref),
+            noun.struct,
+            format,
+            noun.pretty if human_friendly else None,
+        )
 
     return inspect
 

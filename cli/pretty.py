@@ -10,10 +10,10 @@ from pyswarm.objects import Config, Network, Node, Secret, Service
 from pyswarm.specs import Autoscale, ContainerSpec, Healthcheck, Resources, ServiceSpec, UpdateConfig
 
 
-def _labels(labels: Mapping[str, str], head: str = "Labels:") -> list[str]:
+def _labels(labels: Mapping[str, str], head: str = "Labels:", mark: str = " - ") -> list[str]:
     if not labels:
         return []
-    return [head, *(f" {key}={labels[key]}" for key in sorted(labels))]
+    return [head, *(f"{mark}{key}={labels[key]}" for key in sorted(labels))]
 
 
 def _seconds(value: float) -> str:
@@ -23,7 +23,13 @@ def _seconds(value: float) -> str:
 def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
     """A service, with the names of its networks."""
     spec = found.spec
-    lines = ["", f"ID:\t\t{found.id}", f"Name:\t\t{spec.name}", *_labels(spec.labels), *_mode(found)]
+    lines = [
+        "",
+        f"ID:\t\t{found.id}",
+        f"Name:\t\t{spec.name}",
+        *_labels(spec.labels, mark=" "),
+        *_mode(found),
+    ]
     lines += _update_status(found, now)
     lines += _placement(spec)
     if "job" not in spec.mode.kind:
@@ -181,8 +187,7 @@ def node(found: Node) -> str:
     """A node."""
     description = found.description
     lines = [f"ID:\t\t\t{found.id}", *([f"Name:\t\t\t{found.spec.name}"] if found.spec.name else [])]
-    labels = found.spec.labels
-    lines += ["Labels:", *(f" - {key}={labels[key]}" for key in sorted(labels))] if labels else []
+    lines += _labels(found.spec.labels)
     lines += [
         f"Hostname:              \t{description.hostname}",
         f"Joined at:             \t{_moment(found.meta.created_at)}",
@@ -211,12 +216,7 @@ def node(found: Node) -> str:
     ]
     lines += _plugins(found)
     lines.append(f"Engine Version:\t\t{description.engine_version}")
-    engine_labels = description.engine_labels
-    lines += (
-        ["Engine Labels:", *(f" - {k}={engine_labels[k]}" for k in sorted(engine_labels))]
-        if engine_labels
-        else []
-    )
+    lines += _labels(description.engine_labels, "Engine Labels:")
     if description.root_ca:
         lines += ["TLS Info:", " TrustRoot:", description.root_ca.rstrip("\n")]
     return "\n".join(lines) + "\n"
@@ -238,20 +238,18 @@ def _moment(stamp: float) -> str:
     return Time(rfc3339(stamp)).shown().replace("UTC", "utc")
 
 
-def secret(found: Secret, now: float) -> str:
+def secret(found: Secret) -> str:
     """A secret, without its payload."""
-    del now
     driver = found.spec.driver.name if found.spec.driver else ""
     return _payload(found, " " * 14, [f"Driver:{' ' * 12}{driver}"], " " * 8)
 
 
 def _payload(found: Secret | Config, gap: str, extra: Sequence[str], before_time: str) -> str:
     """docker lines up the two kinds in two ways."""
-    labels = found.spec.labels
     lines = [
         f"ID:{gap}{found.id}",
         f"Name:{gap}{found.spec.name}",
-        *(["Labels:", *(f" - {key}={labels[key]}" for key in sorted(labels))] if labels else []),
+        *_labels(found.spec.labels),
         *extra,
         f"Created at:{before_time}{_moment(found.meta.created_at)}",
         f"Updated at:{before_time}{_moment(found.meta.updated_at)}",
@@ -259,8 +257,7 @@ def _payload(found: Secret | Config, gap: str, extra: Sequence[str], before_time
     return "\n".join(lines) + "\n"
 
 
-def config(found: Config, now: float) -> str:
+def config(found: Config) -> str:
     """A config with its data."""
-    del now
     data = found.spec.data.decode(errors="replace")
     return _payload(found, "\t\t\t", [], f"{' ' * 12}\t") + f"Data:\n{data}\n"

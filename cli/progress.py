@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 BAR = 30
 
 
-async def wait(client: Client, what: Wait, clock: Clock, stream: TextIO | None = None) -> None:
+async def wait(client: Client, what: Wait, clock: Clock) -> None:
     """Show how far the services are until they have converged; see `converged` for what it raises."""
-    view = _view(stream or sys.stderr, what.quiet)
+    view = _view(sys.stderr, what.quiet)
     try:
         await converged(client, what, clock, view)
     finally:

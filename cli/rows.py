@@ -8,7 +8,7 @@ from cli.table import Layout, label_method, row
 from pyswarm import human
 from pyswarm.counts import ServiceCounts
 from pyswarm.gotemplate import Struct
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState
+from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.waiting import hindrance
 
 SERVICES = Layout(columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"))
@@ -20,13 +20,6 @@ NODES = Layout(
     cells={"ID": "{{.ID}} {{if .Self}}*{{else}} {{end}}"},
 )
 ERROR_WIDTH = 30
-
-_MODES = {
-    "replicated": "replicated",
-    "global": "global",
-    "replicated-job": "replicated job",
-    "global-job": "global job",
-}
 
 
 def replicas(service: Service, counts: ServiceCounts) -> str:
@@ -49,7 +42,7 @@ def services(found: Sequence[Service], counts: Mapping[str, ServiceCounts]) -> l
         row(
             ID=human.short(each.id),
             Name=each.spec.name,
-            Mode=_MODES[each.spec.mode.kind],
+            Mode=each.spec.mode.kind.replace("-", " "),
             Replicas=replicas(each, counts[each.id]),
             Image=human.image(each.spec.task.container.image),
             Ports=human.ports(each.endpoint.ports) if each.endpoint else "",
@@ -108,13 +101,12 @@ def _node(node: Node, own: bool) -> Struct:
     manager = ""
     if node.manager_status is not None:
         manager = "Leader" if node.manager_status.leader else node.manager_status.reachability.capitalize()
-    state = node.status.state
     return row(
         Label=label_method(node.spec.labels),
         ID=node.id,
         Self=own,
         Hostname=node.description.hostname,
-        Status="Disconnected" if state == NodeState.DISCONNECTED else state.name.capitalize(),
+        Status=node.status.state.name.capitalize(),
         Availability=node.spec.availability.capitalize(),
         ManagerStatus=manager,
         EngineVersion=node.description.engine_version,

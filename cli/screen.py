@@ -7,7 +7,6 @@ import re
 import sys
 from collections.abc import Sequence
 
-SHORT_ID = 12
 SHORTEST = 16
 """Characters that a cut cell keeps, at least."""
 _LEAST = 10

@@ -88,10 +88,7 @@ async def ps(
 ) -> None:
     """List the tasks of one or more services."""
 
-    async def fetch(ref: str) -> Service:
-        return await client.get(Service, ref)
-
-    found, errors = await inspection.gather(services, fetch)
+    found, errors = await inspection.gather(services, lambda ref: client.get(Service, ref))
     if found:
         wanted = [("service", each.id) for each in found]
         tasks = await client.tasks([*wanted, *values.filters(filters)])
@@ -128,9 +125,6 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
     """Display detailed information on one or more services."""
     networks = {network.id: network for network in await client.networks()} if human_friendly else {}
 
-    async def fetch(ref: str) -> Service:
-        return await client.get(Service, ref)
-
     def struct(found: Service) -> Struct:
         return structs.service(found, defaults=True)
 
@@ -139,7 +133,9 @@ async def inspect(client: Client, services: tuple[str, ...], format: str, human_
 
         return pretty.service(found, networks, current_app().now())
 
-    await inspection.inspect(services, fetch, struct, format, text if human_friendly else None)
+    await inspection.inspect(
+        services, lambda ref: client.get(Service, ref), struct, format, text if human_friendly else None
+    )
 
 
 @service.command()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -27,6 +28,7 @@ from cli.parameters import DURATION
 from cli.removal import until_gone
 from cli.service import converge, show_tasks
 from cli.table import Layout, formatted, row
+from pyswarm import human
 from pyswarm.api import DeployRequest
 from pyswarm.counts import counts_of
 from pyswarm.errors import NotFound, PyswarmError
@@ -328,11 +330,9 @@ def config(format: str, skip_interpolation: bool, **options: Any) -> None:
 @looking
 async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     """List stacks."""
-    counts: dict[str, int] = {}
-    for each in await client.services([("label", STACK_LABEL)]):
-        name = each.spec.labels[STACK_LABEL]
-        counts[name] = counts.get(name, 0) + 1
-    from pyswarm import human
+    counts = Counter(
+        each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])
+    )
 
     shown = [
         row(Name=name, Services=str(counts[name]), Orchestrator="Swarm", Namespace="")

@@ -11,8 +11,7 @@ import click
 from cli.app import connected
 from cli.lazy import Entry, LazyGroup
 from cli.parameters import DURATION
-from cli.trust import UNLOCK_HINT, external_cas
-from pyswarm.errors import Unavailable
+from cli.trust import UNLOCK_HINT, cluster_of, external_cas
 
 UI_PORT = 8443
 PAGE_HINT = """
@@ -23,7 +22,6 @@ Every manager that has this address serves the page at https://MANAGER:{port} to
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
-    from pyswarm.objects import Cluster
 
 
 @click.group(
@@ -85,7 +83,7 @@ async def update(
             "name a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, --external-ca, "
             "--max-snapshots, --rebalance, --snapshot-interval, --task-history-limit, --ui-addr, --ui-cert"
         )
-    cluster = await _cluster(client)
+    cluster = await cluster_of(client)
     changes["raft"] = replace(cluster.spec.raft, **log)
     await client.update(cluster, replace(cluster.spec, **changes))
     click.echo("Swarm updated.")
@@ -106,10 +104,3 @@ def _read_page(given: dict[str, Any]) -> None:
     if address:
         host, colon, port = address.rpartition(":") if not address.endswith("]") else (address, "", "")
         given["ui_addr"] = f"{host or '0.0.0.0'}:{port}" if colon else f"{address}:{UI_PORT}"
-
-
-async def _cluster(client: Client) -> Cluster:
-    found = (await client.info()).cluster
-    if found is None:
-        raise Unavailable("the manager has no record of the cluster yet: try again in a moment")
-    return found

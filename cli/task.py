@@ -206,10 +206,7 @@ async def inspect(client: Client, tasks: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more tasks."""
     networks = {network.id: network for network in await client.networks()}
 
-    async def fetch(ref: str) -> Task:
-        return await client.get(Task, ref)
-
     def struct(found: Task) -> Struct:
         return structs.task(found, networks)
 
-    await inspection.inspect(tasks, fetch, struct, format)
+    await inspection.inspect(tasks, lambda ref: client.get(Task, ref), struct, format)

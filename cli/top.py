@@ -90,12 +90,11 @@ class Watch:
                     use.tasks += 1
                     self._add(use, seen.get(id), task)
         first = formatted([_node(each, by_node[each.id]) for each in nodes], NODES)
-        listed = {each["Name"]: each for each in rows.services(services, counts_of(services, tasks))}
+        counts = counts_of(services, tasks)
         order = sorted(services, key=lambda each: (-by_service[each.id].cpu, each.spec.name))
         room = max(3, height - first.count("\n") - 4)
         shown = [
-            _service(each, by_service[each.id], str(listed[each.spec.name]["Replicas"]))
-            for each in order[:room]
+            _service(each, by_service[each.id], rows.replicas(each, counts[each.id])) for each in order[:room]
         ]
         more = f"... and {len(order) - room} more\n" if len(order) > room else ""
         return f"{first}\n{formatted(shown, SERVICES)}{more}"

@@ -13,7 +13,7 @@ import click
 from cli.app import App, connected, current_app, is_terminal
 from cli.lazy import GoCommand
 from cli.parameters import DURATION
-from pyswarm.errors import Conflict, Invalid, Locked, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -173,7 +173,7 @@ def _text(path: Path | None, option: str) -> str:
         raise Invalid(f"{option}: cannot read {path}: {error}") from None
 
 
-async def _cluster(client: Client) -> Cluster:
+async def cluster_of(client: Client) -> Cluster:
     found = (await client.info()).cluster
     if found is None:
         raise Unavailable("the manager has no record of the cluster yet: try again in a moment")
@@ -181,7 +181,7 @@ async def _cluster(client: Client) -> Cluster:
 
 
 async def _root(client: Client) -> str:
-    return (await _cluster(client)).root_ca.cert
+    return (await cluster_of(client)).root_ca.cert
 
 
 async def _follow(client: Client, *, quiet: bool) -> None:
@@ -192,7 +192,7 @@ async def _follow(client: Client, *, quiet: bool) -> None:
         if last is not None:
             await client.news(("type", "node"), ("type", "cluster"))
         try:
-            now = progress(await _cluster(client), await client.nodes())
+            now = progress(await cluster_of(client), await client.nodes())
         except Unavailable:
             if last is None:
                 raise
@@ -250,6 +250,4 @@ async def _at_work(app: App) -> None:
         except (Locked, Unavailable) as error:
             if asyncio.get_running_loop().time() > end:
                 raise Unavailable(f"the manager was unlocked, but does not answer yet: {error}") from None
-        except PyswarmError:
-            raise
         await asyncio.sleep(LOOK)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option
-from cli.inspection import Failures
+from cli.inspection import remove_each
 from cli.lazy import LazyGroup
 from cli.table import Layout, formatted, row
 from pyswarm import human
@@ -103,12 +103,7 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
 @connected
 async def remove(client: Client, names: tuple[str, ...]) -> None:
     """Remove one or more users. Their contexts and sessions end at once."""
-    failures = Failures()
-    for name in names:
-        with failures.kept():
-            await client.remove_user(name)
-            click.echo(name)
-    failures.finish()
+    await remove_each(names, client.remove_user)
 
 
 @user.command()

@@ -1,4 +1,4 @@
-"""Words of the command line as values: durations, sizes, mounts, ports, references; pure.
+"""Words of the command line as values: sizes, mounts, ports, references; pure.
 
 The grammars are docker's own, so that a flag that works there works here. Errors are Invalid and repeat the
 word that could not be read.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import csv
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, cast
 
@@ -182,16 +183,11 @@ def _checked_mount(found: Mount, text: str, keys: set[str]) -> Mount:
             raise Invalid(f"cannot mix {odd[0]} with mount type {found.type!r} in {text!r}")
     if found.type == "bind" and not found.source:
         raise Invalid(f"source is required in bind mount {text!r}")
-    if found.type == "bind" and found.source.startswith("."):
-        return _with_create(found, source=str(Path(found.source).absolute()))
-    return _with_create(found)
-
-
-def _with_create(found: Mount, source: str = "") -> Mount:
-    from dataclasses import replace
-
-    create = found.bind_create_host_path if found.type == "bind" else True
-    return replace(found, bind_create_host_path=create, source=source or found.source)
+    if found.type != "bind":
+        return replace(found, bind_create_host_path=True)
+    return (
+        replace(found, source=str(Path(found.source).absolute())) if found.source.startswith(".") else found
+    )
 
 
 def references(entries: Sequence[str], kind: str) -> tuple[FileReference, ...]:

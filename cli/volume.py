@@ -172,14 +172,11 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
     base = await mountpoint(client)
     copies = await copies_of(client, volumes)
 
-    async def fetch(ref: str) -> Volume:
-        return await client.get(Volume, ref)
-
     def struct(found: Volume) -> Struct:
         theirs = [copy for copy in copies if copy.volume == found.spec.name]
         return structs.volume(found, f"{base}/{found.spec.name}/_data", theirs)
 
-    await inspection.inspect(volumes, fetch, struct, format, strict=True)
+    await inspection.inspect(volumes, lambda ref: client.get(Volume, ref), struct, format, strict=True)
 
 
 @volume.command()

@@ -9,6 +9,7 @@ from aiohttp import web
 
 from pyswarm.api import RotateRequest
 from pyswarm.errors import Invalid
+from pyswarm.node_commands import DiskUse
 from pyswarm.nodes import ask
 from pyswarm.objects import Node
 from pyswarm.specs import NodeSpec
@@ -72,7 +73,7 @@ async def rotate_tokens(call: Call) -> web.StreamResponse:
 
 async def disk(call: Call) -> web.StreamResponse:
     """What images, containers, volumes and the build cache take on the node, and what of it nothing needs: bytes."""
-    found = await ask(call.client, "system.df", {}, node=(await _found(call)).id)
+    found = await ask(call.client, DiskUse(), node=(await _found(call)).id)
     kinds = ("images", "containers", "volumes", "build_cache")
     return answer(
         {kind: [found[kind]["size"], found[kind]["reclaimable"]] for kind in kinds if kind in found}

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from pyswarm.errors import Invalid, NotFound
-from pyswarm.objects import KINDS, Config, Kind, Network, Secret
+from pyswarm.errors import Invalid
+from pyswarm.objects import KINDS, Kind
 from pyswarm.specs import ConfigSpec, NetworkSpec, SecretSpec
 from web.call import Call, Route, answer
 
@@ -19,7 +19,7 @@ async def create(call: Call) -> web.StreamResponse:
     name, data = given.get("name"), given.get("data", "")
     if not isinstance(name, str) or not name.strip() or not isinstance(data, str):
         raise Invalid("name: give it one")
-    kind = _kind(call)
+    kind = _KINDS[call.part("kind")]
     spec: NetworkSpec | SecretSpec | ConfigSpec
     if kind == "network":
         spec = NetworkSpec(name=name.strip(), attachable=True)
@@ -31,19 +31,10 @@ async def create(call: Call) -> web.StreamResponse:
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    kind = _kind(call)
-    cls = KINDS[kind]
-    assert cls in (Network, Secret, Config), "the routes name these alone"
-    found = await call.client.get(cls, call.part("id"))
+    kind = _KINDS[call.part("kind")]
+    found = await call.client.get(KINDS[kind], call.part("id"))
     await call.client.remove(kind, found.id)
     return answer({})
-
-
-def _kind(call: Call) -> Kind:
-    kind = _KINDS.get(call.part("kind"))
-    if kind is None:
-        raise NotFound(f"the page has no {call.request.path}")
-    return kind
 
 
 ROUTES = (
