@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -142,19 +142,19 @@ async def _sealer(config: NodeConfig) -> Sealer:
     "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
 )
 @click.option("--link-prefix", default="ps", hidden=True)
-@click.option("--insecure-registry", multiple=True, help="Registry to use without TLS (host[:port]).")
+@click.option(
+    "--insecure-registry",
+    "insecure_registries",
+    multiple=True,
+    help="Registry to use without TLS (host[:port]).",
+)
 def restore(
     file: Path,
     passphrase_file: Path | None,
-    advertise_addr: str,
-    listen_addr: str,
-    data_path_addr: str,
     api_port: int,
     etcd_client_port: int,
     etcd_peer_port: int,
-    cgroup_parent: str,
-    link_prefix: str,
-    insecure_registry: tuple[str, ...],
+    **flags: Any,  # those that InitOptions takes as they are
 ) -> None:
     """Start a cluster from the backup in FILE on this machine, which becomes its only manager: after the old
     managers are lost. Their nodes stay listed, down, until they are removed."""
@@ -164,17 +164,12 @@ def restore(
     app = current_app()
     passphrase = _asked(file, passphrase_file)
     options = initializing.InitOptions(
-        advertise_addr=advertise_addr,
-        listen_addr=listen_addr,
-        data_path_addr=data_path_addr,
         state_dir=app.state_dir,
         run_dir=app.run_dir,
         ports=Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
-        cgroup_parent=cgroup_parent,
-        link_prefix=link_prefix,
-        insecure_registries=insecure_registry,
         restore=file,
         passphrase=passphrase,
+        **flags,
     )
     result = initializing.init(options)
     click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")

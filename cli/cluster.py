@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -20,7 +20,6 @@ from pyswarm.gotemplate import Struct
 if TYPE_CHECKING:
     from pyswarm.api import InfoResponse
     from pyswarm.client import Client
-    from pyswarm.nodeconfig import CgroupDriver
     from pyswarm.objects import Cluster, Node
 
 JOIN_HINT = """To add a {role} to this swarm, run the following command:
@@ -112,8 +111,15 @@ init_options = option_set(
     ),
     click.option("--cgroup-driver", **CGROUP_DRIVER),
     click.option("--link-prefix", default="ps", hidden=True),
-    click.option("--insecure-registry", multiple=True, help="Registry to use without TLS (host[:port])."),
-    click.option("--generic-resource", multiple=True, help="Resource of this node (kind=value)."),
+    click.option(
+        "--insecure-registry",
+        "insecure_registries",
+        multiple=True,
+        help="Registry to use without TLS (host[:port]).",
+    ),
+    click.option(
+        "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
+    ),
     click.option("--log-format", type=click.Choice(("text", "json")), default="text", hidden=True),
 )
 """The flags of `init`, Swarm's first."""
@@ -144,40 +150,21 @@ port_options = option_set(
 
 
 @click.command(cls=GoCommand)
-@init_options
 @port_options
+@init_options
 def init(
-    advertise_addr: str,
-    autolock: bool,
-    availability: str,
-    cert_expiry: float,
-    data_path_addr: str,
-    data_path_port: int,
     default_addr_pool: tuple[str, ...],
-    default_addr_pool_mask_length: int,
-    dispatcher_heartbeat: float,
-    docker_swarm: bool,
     external_ca: tuple[str, ...],
-    force_new_cluster: bool,
     label: tuple[str, ...],
-    listen_addr: str,
     max_snapshots: int,
     snapshot_interval: int,
-    task_history_limit: int,
     state: str,
     run: str,
     api_port: int,
     etcd_client_port: int,
     etcd_peer_port: int,
     join_port: int,
-    metrics_addr: str,
-    docker_addr: str,
-    cgroup_parent: str,
-    cgroup_driver: str,
-    link_prefix: str,
-    insecure_registry: tuple[str, ...],
-    generic_resource: tuple[str, ...],
-    log_format: str,
+    **flags: Any,  # those that InitOptions takes as they are
 ) -> None:
     """Start a cluster on this machine, which becomes its first manager."""
     from pathlib import Path
@@ -189,33 +176,14 @@ def init(
 
     app = current_app()
     options = initializing.InitOptions(
-        advertise_addr=advertise_addr,
-        listen_addr=listen_addr,
-        data_path_addr=data_path_addr,
-        data_path_port=data_path_port,
         default_addr_pool=default_addr_pool or ("10.0.0.0/8",),
-        default_addr_pool_mask_length=default_addr_pool_mask_length,
-        force_new_cluster=force_new_cluster,
-        task_history_limit=task_history_limit,
         raft=RaftSettings(snapshot_interval=snapshot_interval, keep_old_snapshots=max_snapshots),
-        cert_expiry=cert_expiry,
-        dispatcher_heartbeat=dispatcher_heartbeat,
-        autolock=autolock,
         external_cas=external_cas(external_ca),
-        availability=availability,
         labels=values.pairs(label),
         state_dir=Path(state).absolute() if state else app.state_dir,
         run_dir=Path(run).absolute() if run else app.run_dir,
         ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
-        metrics_addr=metrics_addr,
-        docker_addr=docker_addr,
-        docker_swarm=docker_swarm,
-        cgroup_parent=cgroup_parent,
-        cgroup_driver=cast("CgroupDriver", cgroup_driver),
-        link_prefix=link_prefix,
-        insecure_registries=insecure_registry,
-        generic_resources=generic_resource,
-        log_format=log_format,
+        **flags,
     )
     result = initializing.init(options)
     click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
@@ -264,27 +232,22 @@ def start(restart: bool) -> None:
 )
 @click.option("--cgroup-driver", **CGROUP_DRIVER)
 @click.option("--link-prefix", default="ps", hidden=True)
-@click.option("--insecure-registry", multiple=True, help="Registry to use without TLS (host[:port]).")
-@click.option("--generic-resource", multiple=True, help="Resource of this node (kind=value).")
+@click.option(
+    "--insecure-registry",
+    "insecure_registries",
+    multiple=True,
+    help="Registry to use without TLS (host[:port]).",
+)
+@click.option(
+    "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
+)
 @port_options
 def join(
-    remote: str,
-    token: str,
-    advertise_addr: str,
-    availability: str,
-    data_path_addr: str,
-    listen_addr: str,
-    cgroup_parent: str,
-    cgroup_driver: str,
-    link_prefix: str,
-    insecure_registry: tuple[str, ...],
-    generic_resource: tuple[str, ...],
     api_port: int,
     etcd_client_port: int,
     etcd_peer_port: int,
     join_port: int,
-    metrics_addr: str,
-    docker_addr: str,
+    **flags: Any,  # those that JoinOptions takes as they are
 ) -> None:
     """Join a cluster, as a worker or a manager: the token says which."""
     from cli.machine import joining
@@ -293,26 +256,14 @@ def join(
 
     app = current_app()
     options = joining.JoinOptions(
-        token=token,
-        remote=remote,
-        advertise_addr=advertise_addr,
-        listen_addr=listen_addr,
-        data_path_addr=data_path_addr,
-        availability=availability,
         state_dir=app.state_dir,
         run_dir=app.run_dir,
-        cgroup_parent=cgroup_parent,
-        cgroup_driver=cast("CgroupDriver", cgroup_driver),
-        link_prefix=link_prefix,
         ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
-        metrics_addr=metrics_addr,
-        docker_addr=docker_addr,
-        insecure_registries=insecure_registry,
-        generic_resources=generic_resource,
+        **flags,
     )
     config = joining.join(options)
     click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
-    warn_of_listeners(config.role, {"metrics_addr": metrics_addr, "docker_addr": docker_addr})
+    warn_of_listeners(config.role, flags)
 
 
 @click.command(cls=GoCommand)

@@ -58,19 +58,39 @@ FILES: Mapping[str, str] = {
 LIBRARY = ("libnftables.so.1", "libnftables1")
 
 METRICS_PORT = 9323
-DOCKER_PORT = 2376
 """Where `dockerd --metrics-addr` is found by custom."""
+DOCKER_PORT = 2376
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class InitOptions:
-    """`pyswarm init`'s flags."""
+class NodeOptions:
+    """The flags that `init` and `join` share."""
 
     advertise_addr: str = ""
-    """IP address or interface, with or without port; "" finds the machine's only one."""
+    """IP address or interface, with or without port; "" finds the machine's only one, or the one towards a manager."""
     listen_addr: str = ""
     """IP address, with or without port; "" is 0.0.0.0."""
     data_path_addr: str = ""
+    availability: str = "active"
+    state_dir: Path = nodeconfig.STATE_DIR
+    run_dir: Path = nodeconfig.RUN_DIR
+    ports: Ports = field(default_factory=Ports)
+    """Those that this node listens on as a manager."""
+    cgroup_parent: str = "/pyswarm"
+    cgroup_driver: CgroupDriver = "auto"
+    link_prefix: str = "ps"
+    insecure_registries: tuple[str, ...] = ()
+    generic_resources: tuple[str, ...] = ()
+    metrics_addr: str = ""
+    """host:port for Prometheus while this node is a manager; "" for none."""
+    docker_addr: str = ""
+    """host:port for Docker's clients while this node is a manager; "" for none."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InitOptions(NodeOptions):
+    """`pyswarm init`'s flags."""
+
     data_path_port: int = 4789
     default_addr_pool: tuple[str, ...] = ("10.0.0.0/8",)
     default_addr_pool_mask_length: int = 24
@@ -81,21 +101,8 @@ class InitOptions:
     autolock: bool = False
     external_cas: tuple[ExternalCA, ...] = ()
     raft: RaftSettings = field(default_factory=RaftSettings)
-    availability: str = "active"
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
-    state_dir: Path = nodeconfig.STATE_DIR
-    run_dir: Path = nodeconfig.RUN_DIR
-    ports: Ports = field(default_factory=Ports)
-    cgroup_parent: str = "/pyswarm"
-    cgroup_driver: CgroupDriver = "auto"
-    link_prefix: str = "ps"
-    insecure_registries: tuple[str, ...] = ()
-    generic_resources: tuple[str, ...] = ()
     log_format: str = "text"
-    metrics_addr: str = ""
-    """host:port for Prometheus; "" for none."""
-    docker_addr: str = ""
-    """host:port for Docker's clients; "" for none."""
     docker_swarm: bool = False
     """See NodeConfig."""
     restore: Path | None = None
@@ -125,7 +132,7 @@ def init(options: InitOptions) -> InitResult:
     check_machine()
     if options.force_new_cluster and (options.state_dir / "node.json").exists():
         return _recover(options)
-    _check_unused(options.state_dir)
+    check_unused(options.state_dir)
     disk.check_layers(options.state_dir)
     config = _config(options)
     spec = _cluster_spec(options)
@@ -261,7 +268,8 @@ def _loads(library: str) -> bool:
     return True
 
 
-def _check_unused(state: Path) -> None:
+def check_unused(state: Path) -> None:
+    """Raise Conflict where this machine is a node already."""
     if (state / "node.json").exists():
         raise Conflict(
             "this node is already part of a swarm: use `pyswarm leave` to leave it and join another one"
@@ -308,17 +316,29 @@ def _config(options: InitOptions) -> NodeConfig:
     host, port = split_port(options.advertise_addr)
     advertise = address_of(host) if host else default_address()
     listen, ports = listening(port, options.listen_addr, options.ports)
-    data_path = address_of(options.data_path_addr) if options.data_path_addr else advertise
-    return NodeConfig(
+    return replace(
+        node_config(options, advertise, listen, ports),
         node_id=ids.new_id(),
         cluster_id=ids.new_id(),
         role="manager",
+        data_path_port=options.data_path_port,
+        managers=(f"{advertise}:{ports.api}",),
+        log_format=options.log_format,
+        docker_swarm=options.docker_swarm,
+    )
+
+
+def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports) -> NodeConfig:
+    """A node's settings as far as they are the machine's own: who it is in which cluster is left blank."""
+    data_path = address_of(options.data_path_addr) if options.data_path_addr else advertise
+    return NodeConfig(
+        node_id="",
+        cluster_id="",
+        role="worker",
         advertise_addr=advertise,
         data_path_addr=data_path,
-        data_path_port=options.data_path_port,
         listen_addr=listen,
         ports=ports,
-        managers=(f"{advertise}:{ports.api}",),
         state_dir=str(options.state_dir),
         run_dir=str(options.run_dir),
         cgroup_parent=options.cgroup_parent,
@@ -326,10 +346,8 @@ def _config(options: InitOptions) -> NodeConfig:
         link_prefix=options.link_prefix,
         insecure_registries=options.insecure_registries,
         generic_resources=options.generic_resources,
-        log_format=options.log_format,
         metrics_addr=listener(options.metrics_addr, METRICS_PORT),
         docker_addr=listener(options.docker_addr, DOCKER_PORT),
-        docker_swarm=options.docker_swarm,
         service_manager="systemd" if systemd_runs() else "supervisor",
     )
 

@@ -11,8 +11,7 @@ from __future__ import annotations
 import asyncio
 import ssl
 import time
-from dataclasses import dataclass, field
-from pathlib import Path
+from dataclasses import dataclass, replace
 from typing import cast
 
 from cli.machine import disk, initializing
@@ -21,8 +20,8 @@ from manager.raft.versions import shown
 from pyswarm import daemons, nodeconfig, pki, tmpfs
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RootCAResponse
 from pyswarm.clock import RandomIds
-from pyswarm.errors import Conflict, Fatal, Invalid, PermissionDenied, Unavailable, Untrusted
-from pyswarm.nodeconfig import CgroupDriver, NodeConfig, Ports, write_private
+from pyswarm.errors import Fatal, Invalid, PermissionDenied, Unavailable, Untrusted
+from pyswarm.nodeconfig import NodeConfig, write_private
 from pyswarm.rpc import TLS, Stub, channel
 
 TIMEOUT = 20.0
@@ -35,31 +34,12 @@ MANAGER_TIMEOUT = 180.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JoinOptions:
+class JoinOptions(initializing.NodeOptions):
     """`pyswarm join`'s flags."""
 
     token: str
     remote: str
     """host:port of a manager's join listener; the port is 2377 where none is said."""
-    advertise_addr: str = ""
-    """IP address or interface, with or without port; "" finds the one towards `remote`."""
-    listen_addr: str = ""
-    """IP address, with or without port, on which a manager is to be joined through it; "" is 0.0.0.0:2377."""
-    data_path_addr: str = ""
-    availability: str = "active"
-    state_dir: Path = nodeconfig.STATE_DIR
-    run_dir: Path = nodeconfig.RUN_DIR
-    cgroup_parent: str = "/pyswarm"
-    cgroup_driver: CgroupDriver = "auto"
-    link_prefix: str = "ps"
-    ports: Ports = field(default_factory=Ports)
-    """Those that this node listens on as a manager."""
-    metrics_addr: str = ""
-    """host:port for Prometheus while this node is a manager; "" for none."""
-    docker_addr: str = ""
-    """host:port for Docker's clients while this node is a manager; "" for none."""
-    insecure_registries: tuple[str, ...] = ()
-    generic_resources: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,10 +55,7 @@ def join(options: JoinOptions) -> NodeConfig:
     """Make this machine a node of the cluster, of the role that the token gives; returns its settings. Raises
     Conflict when it is a node already, PermissionDenied for a token or CA that is not right, Unavailable when no
     manager answers."""
-    if (options.state_dir / "node.json").exists():
-        raise Conflict(
-            "this node is already part of a swarm: use `pyswarm leave` to leave it and join another one"
-        )
+    initializing.check_unused(options.state_dir)
     initializing.check_machine()
     disk.check_layers(options.state_dir)
     token = pki.parse_token(options.token)
@@ -90,7 +67,14 @@ def join(options: JoinOptions) -> NodeConfig:
     advertise = initializing.address_of(own) if own else initializing.address_towards(host, port)
     listening = initializing.listening(own_port, options.listen_addr, options.ports)
     admission = asyncio.run(_admitted(host, port, token, options, advertise))
-    config = _config(options, admission, advertise, *listening)
+    config = replace(
+        initializing.node_config(options, advertise, *listening),
+        node_id=admission.answer.node_id,
+        cluster_id=admission.answer.cluster_id,
+        role=admission.answer.role,
+        data_path_port=admission.answer.data_path_port,
+        managers=admission.answer.managers,
+    )
     if config.role == "manager":
         initializing.check_ports(config)
     created = not options.state_dir.exists()
@@ -109,28 +93,22 @@ def join(options: JoinOptions) -> NodeConfig:
 
 def _wait_manages(config: NodeConfig) -> None:
     """Until this manager is one of the voters. It may be one at any moment, so that nothing is taken back here."""
-    deadline = time.monotonic() + MANAGER_TIMEOUT
-    while not config.socket.exists():
-        if time.monotonic() > deadline:
-            raise Unavailable(
-                f"this node has joined, but its manager has not become one of the managers within "
-                f"{MANAGER_TIMEOUT:.0f} s. It goes on trying; to give up, run `pyswarm node demote "
-                f"{config.node_id}` on another manager\n{daemons.last_words(config)}"
-            )
-        time.sleep(0.05)
+    if not daemons.wait_for(config.socket.exists, MANAGER_TIMEOUT):
+        raise Unavailable(
+            f"this node has joined, but its manager has not become one of the managers within "
+            f"{MANAGER_TIMEOUT:.0f} s. It goes on trying; to give up, run `pyswarm node demote "
+            f"{config.node_id}` on another manager\n{daemons.last_words(config)}"
+        )
 
 
 def _wait_registered(config: NodeConfig) -> None:
     """Until the agent has a session with a manager."""
-    deadline = time.monotonic() + REGISTER_TIMEOUT
-    while not config.session_file.exists():
-        if time.monotonic() > deadline:
-            raise Unavailable(
-                f"the agent has not registered within {REGISTER_TIMEOUT:.0f} s, so this machine has not joined. "
-                f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm {config.node_id}`\n"
-                + daemons.last_words(config)
-            )
-        time.sleep(0.02)
+    if not daemons.wait_for(config.session_file.exists, REGISTER_TIMEOUT):
+        raise Unavailable(
+            f"the agent has not registered within {REGISTER_TIMEOUT:.0f} s, so this machine has not joined. "
+            f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm {config.node_id}`\n"
+            + daemons.last_words(config)
+        )
 
 
 async def _admitted(
@@ -200,34 +178,6 @@ async def _ask(
         return await Stub(opened, TIMEOUT).unary(method, request, wait=wait)
     finally:
         await opened.close(None)
-
-
-def _config(
-    options: JoinOptions, admission: Admission, advertise: str, listen: str, ports: Ports
-) -> NodeConfig:
-    data_path = initializing.address_of(options.data_path_addr) if options.data_path_addr else advertise
-    answer = admission.answer
-    return NodeConfig(
-        node_id=answer.node_id,
-        cluster_id=answer.cluster_id,
-        role=answer.role,
-        advertise_addr=advertise,
-        data_path_addr=data_path,
-        data_path_port=answer.data_path_port,
-        listen_addr=listen,
-        ports=ports,
-        managers=answer.managers,
-        state_dir=str(options.state_dir),
-        run_dir=str(options.run_dir),
-        cgroup_parent=options.cgroup_parent,
-        cgroup_driver=options.cgroup_driver,
-        link_prefix=options.link_prefix,
-        insecure_registries=options.insecure_registries,
-        generic_resources=options.generic_resources,
-        metrics_addr=initializing.listener(options.metrics_addr, initializing.METRICS_PORT),
-        docker_addr=initializing.listener(options.docker_addr, initializing.DOCKER_PORT),
-        service_manager="systemd" if daemons.systemd_runs() else "supervisor",
-    )
 
 
 def _write(config: NodeConfig, admission: Admission) -> None:
