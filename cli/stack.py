@@ -30,10 +30,8 @@ from cli.service import converge, show_tasks
 from cli.table import Layout, formatted, row
 from pyswarm import human
 from pyswarm.api import DeployRequest
-from pyswarm.counts import counts_of
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.node_commands import BuildImage, build_secret
-from pyswarm.objects import Service
 from pyswarm.specs import STACK_LABEL
 from pyswarm.stacks import action_line, check_name
 
@@ -341,18 +339,6 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     click.echo(formatted(shown, STACKS, format, quiet), nl=False)
 
 
-async def services_of(client: Client, name: str, filters: Sequence[str] = ()) -> Sequence[Service]:
-    """The stack's services. Raises NotFound when it has none at all."""
-    label = ("label", f"{STACK_LABEL}={name}")
-    found = await client.services([label])
-    if not found:
-        raise NotFound(f"nothing found in stack: {name}")
-    if not filters:
-        return found
-    matching = {each.id for each in await client.services(values.filters(filters))}
-    return [each for each in found if each.id in matching]
-
-
 @stack.command()
 @stack_argument
 @filter_option
@@ -361,15 +347,14 @@ async def services_of(client: Client, name: str, filters: Sequence[str] = ()) ->
 @looking
 async def services(client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List the services in the stack."""
-    try:
-        found = await services_of(client, name, filters)
-    except NotFound:
+    found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
+    if not found:
         warn(f"Nothing found in stack: {name}")  # which is no error: docker's `stack ps` alone has it as one
         return
-    tasks = [] if quiet else await client.tasks([("label", f"{STACK_LABEL}={name}")])
-    click.echo(
-        formatted(rows.services(found, counts_of(found, tasks)), rows.SERVICES, format, quiet), nl=False
-    )
+    if filters:
+        matching = {each.id for each in await client.services(values.filters(filters))}
+        found = [each for each in found if each.id in matching]
+    click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
 
 
 @stack.command()
@@ -383,9 +368,10 @@ async def ps(
     **shown: Any,
 ) -> None:
     """List the tasks in the stack."""
-    tasks = await client.tasks([("label", f"{STACK_LABEL}={name}")])
-    if not tasks:
-        await services_of(client, name)
+    label = [("label", f"{STACK_LABEL}={name}")]
+    tasks = await client.tasks(label)
+    if not tasks and not await client.services(label):
+        raise NotFound(f"nothing found in stack: {name}")
     if filters:
         matching = {each.id for each in await client.tasks(values.filters(filters))}
         tasks = tuple(each for each in tasks if each.id in matching)
