@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from cli.app import warn
@@ -269,11 +270,10 @@ async def until_ended(
     """Return when no container of the services lives (of these `tasks` alone, if they are given), with a line for
     each. After `grace` seconds those that still live are killed. Nobody hears of those on a node that is down."""
     loop = asyncio.get_running_loop()
-    began = loop.time()
+    kill_at = None if grace is None else loop.time() + grace
     services = [each for each in scope.services if each.id in ids]
     names: dict[str, str] = {}
     everyone = await heard_of(scope.client, scope.tasks)
-    killed = False
     while True:
         living = [each for each in _living(services, everyone) if tasks is None or each.task.id in tasks]
         left = {each.task.id for each in living}
@@ -282,10 +282,12 @@ async def until_ended(
         names |= {each.task.id: each.name for each in living}
         if not living:
             break
-        if grace is not None and not killed and loop.time() - began >= grace:
-            killed = True
+        if kill_at is not None and loop.time() >= kill_at:
+            kill_at = None
             await signal_tasks(scope, [each.task for each in living], "SIGKILL")
-        await scope.news()
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(kill_at):
+                await scope.news()
         everyone = await heard_of(scope.client, await scope.client.tasks(scope.label))
     await scope.refresh()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import json
 import tarfile
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from cli.app import App
 from cli.compose import copy as compose_copy
 from cli.compose import local as compose_local
 from cli.compose import run as compose_run
@@ -19,12 +21,15 @@ from cli.compose import state as compose_state
 from cli.compose import wait as compose_wait
 from cli.compose import watch as compose_watch
 from cli.compose.logs import Printer
+from cli.compose.session import Scope
 from cli.compose.unnamed import with_names
 from cli.main import run
 from compose.convert import StackSpecs, convert_stack
 from compose.load import load_project
 from compose.project import Project
 from pyswarm.api import LogMessage
+from pyswarm.client import Client
+from pyswarm.concurrency import beside
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import Dependency, Mount, RestartPolicy
@@ -630,3 +635,22 @@ def test_check_with_strict_fails_on_what_converting_warns_of(
     assert run(["compose", "-f", str(file), "check"]) == 0
     assert run(["compose", "--strict", "-f", str(file), "check"]) == 1
     assert "external_links" in capfd.readouterr().err
+
+
+async def test_the_end_of_the_grace_period_is_not_slept_through(
+    swarm: CliManager, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await asyncio.to_thread(_up, swarm)
+    killed = asyncio.Event()
+
+    async def kill(*_: object) -> None:
+        killed.set()
+
+    monkeypatch.setattr(compose_wait, "signal_tasks", kill)
+    monkeypatch.setattr("pyswarm.news.LATEST", 3600.0)
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(10):
+        scope = Scope(client, App(), "shop")
+        await scope.refresh()
+        ids = [each.id for each in scope.services]
+        async with beside(compose_wait.until_ended(scope, ids, grace=1.0, verb="Stopped")):
+            await killed.wait()
