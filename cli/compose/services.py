@@ -158,10 +158,10 @@ def _unstarted(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
 
 
 def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
-    """Services that exist keep the tasks that they have; only their number follows the file."""
+    """Services that exist keep the tasks that they have; only their number, and whether they run, is as asked."""
     existing = {each.spec.name: each.spec for each in scope.services}
     services = tuple(
-        replace(existing[each.name], mode=each.mode) if each.name in existing else each
+        replace(existing[each.name], mode=each.mode, stopped=each.stopped) if each.name in existing else each
         for each in specs.services
     )
     return replace(specs, services=services)

@@ -654,3 +654,11 @@ async def test_the_end_of_the_grace_period_is_not_slept_through(
         ids = [each.id for each in scope.services]
         async with beside(compose_wait.until_ended(scope, ids, grace=1.0, verb="Stopped")):
             await killed.wait()
+
+
+def test_what_is_not_recreated_is_started_all_the_same(swarm: CliManager) -> None:
+    swarm("compose", "create")
+    swarm(
+        "compose", "up", "--no-recreate", "--wait", "--wait-timeout", "1", code=None
+    )  # no agent starts them
+    assert swarm.objects(lambda view: [each.spec.stopped for each in view.services()]) == [False] * 3
