@@ -198,20 +198,18 @@ async def _anew(
 
 def needed_by(scope: Scope, services: Sequence[Service]) -> list[Service]:
     """The services and those of the project that they depend on, these first."""
-    by_name = {each.spec.name: each for each in scope.services}
-    found: dict[str, Service] = {}
+    left = {each.spec.name: each for each in (*scope.services, *services)}
+    found: list[Service] = []
 
-    def visit(service: Service) -> None:
-        if service.spec.name in found:
-            return
-        found[service.spec.name] = service
-        for dependency in service.spec.depends_on:
-            if dependency.service in by_name:
-                visit(by_name[dependency.service])
+    def visit(name: str) -> None:
+        if (service := left.pop(name, None)) is not None:
+            for dependency in service.spec.depends_on:
+                visit(dependency.service)
+            found.append(service)
 
-    for each in services:
-        visit(each)
-    return list(reversed(found.values()))
+    for each in reversed(services):
+        visit(each.spec.name)
+    return found
 
 
 async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:

@@ -662,3 +662,10 @@ def test_what_is_not_recreated_is_started_all_the_same(swarm: CliManager) -> Non
         "compose", "up", "--no-recreate", "--wait", "--wait-timeout", "1", code=None
     )  # no agent starts them
     assert swarm.objects(lambda view: [each.spec.stopped for each in view.services()]) == [False] * 3
+
+
+def test_what_is_needed_restarts_first_and_stops_last(swarm: CliManager) -> None:
+    swarm("compose", "create")
+    for command, order in (("restart", ["db", "web", "task"]), ("stop", ["task", "web", "db"])):
+        lines = swarm("compose", command, "--dry-run").stderr.splitlines()
+        assert [line.split()[-2] for line in lines] == order
