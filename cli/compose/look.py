@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from collections.abc import Sequence
+from contextlib import aclosing
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -227,25 +228,30 @@ def moment(before: Task | None, now: Task) -> str:
 @in_project()
 async def events(scope: Scope, as_json: bool, since: str, until: str, names: tuple[str, ...]) -> None:
     """Receive real time events from containers."""
+    from pyswarm.client import ending
+
     services = {each.id: each for each in scope.chosen(names, one_offs=not names)}
     known = {each.id: each for each in scope.tasks} if not since else {}
     first, last = plain.moment(since, scope.app.now()), plain.moment(until, scope.app.now())
-    stream = scope.client.events([("type", "task"), ("type", "service")], after=1 if first else 0)
-    async for event in stream:
-        if event.time < first:
-            continue
-        if last and event.time > last:
-            return
-        new = event.object.service
-        if new is not None and _meant(new, scope.name, names):
-            services[new.id] = new
-        found = event.object.task
-        if found is None or found.service_id not in services:
-            continue
-        before, known[found.id] = known.get(found.id), found
-        action = "destroy" if event.action == "remove" else moment(before, found)
-        if action:
-            _show_event(container_of(services[found.service_id], found), action, event.time, as_json)
+    stream = scope.client.events(
+        [("type", "task"), ("type", "service")], after=1 if first else 0, marked=True
+    )
+    async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as told:
+        async for event in told:
+            if event.time < first:
+                continue
+            if last and event.time > last:
+                return
+            new = event.object.service
+            if new is not None and _meant(new, scope.name, names):
+                services[new.id] = new
+            found = event.object.task
+            if found is None or found.service_id not in services:
+                continue
+            before, known[found.id] = known.get(found.id), found
+            action = "destroy" if event.action == "remove" else moment(before, found)
+            if action:
+                _show_event(container_of(services[found.service_id], found), action, event.time, as_json)
 
 
 def _meant(service: Service, project: str, names: Sequence[str]) -> bool:

@@ -669,3 +669,8 @@ def test_what_is_needed_restarts_first_and_stops_last(swarm: CliManager) -> None
     for command, order in (("restart", ["db", "web", "task"]), ("stop", ["task", "web", "db"])):
         lines = swarm("compose", command, "--dry-run").stderr.splitlines()
         assert [line.split()[-2] for line in lines] == order
+
+
+def test_events_end_though_nothing_happens(swarm: CliManager) -> None:
+    _up(swarm)
+    assert swarm("compose", "events", "--since", "1h", "--until", "0s").stdout.count("container start") == 4
