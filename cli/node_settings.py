@@ -63,11 +63,7 @@ def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str
 
 def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
     """A list, or the mapping of labels, with and without some; a resource is known by its kind."""
-    rows = (
-        {each.partition("=")[0]: each for each in present}
-        if not isinstance(present, Mapping)
-        else dict(present)
-    )
+    rows = dict(present) if isinstance(present, Mapping) else _by_kind(present)
     for each in removed:
         if each.partition("=")[0] not in rows:
             raise Invalid(
@@ -76,7 +72,15 @@ def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: s
         del rows[each.partition("=")[0]]
     if isinstance(present, Mapping):
         return {**rows, **values.pairs(added)}
-    return [*{**rows, **{each.partition("=")[0]: each for each in added}}.values()]
+    return [each for kind in (rows | _by_kind(added)).values() for each in kind]
+
+
+def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
+    """A kind may have several named resources: `gpu=UUID1`, `gpu=UUID2`."""
+    found: dict[str, list[str]] = {}
+    for each in dict.fromkeys(entries):
+        found.setdefault(each.partition("=")[0], []).append(each)
+    return found
 
 
 async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:

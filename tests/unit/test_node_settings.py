@@ -84,3 +84,9 @@ async def test_whoever_reads_a_setting_begins_anew(
     nodeconfig.save(config(tmp_path))
     await Settings(config(tmp_path), lambda **changes: None).change(change)
     assert await restarted == (manager, agent)
+
+
+def test_a_kind_of_resource_keeps_all_of_its_names() -> None:
+    given = {**NOTHING, "generic_resource_add": ("fpga=x", "fpga=y")}
+    found = changes(given, {**PRESENT, "generic_resources": ["gpu=a", "gpu=b"]})
+    assert found == {"generic_resources": ["gpu=a", "gpu=b", "fpga=x", "fpga=y"]}
