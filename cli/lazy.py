@@ -6,6 +6,7 @@ import importlib
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from itertools import dropwhile
 from typing import Any, TypeVar, cast
 
 import click
@@ -37,7 +38,19 @@ class GoCommand(click.Command):
     """A command whose boolean flags may be written as Go's are: `--detach=false`, `--init=true`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        return super().parse_args(ctx, self._rewritten(args))
+        own = len(args) if ctx.allow_interspersed_args else self._first_argument(args)
+        return super().parse_args(ctx, [*self._rewritten(args[:own]), *args[own:]])
+
+    def _first_argument(self, args: list[str]) -> int:
+        """The place of the first word that is neither an option nor its value: the flags after it are a container's."""
+        options = (each for each in self.params if isinstance(each, click.Option))
+        valued = {name for option in options if not option.is_flag for name in option.opts}
+        at = 0
+        while at < len(args) and (word := args[at]).startswith("-"):
+            if not word.startswith("--"):  # `-itu` is `-u` here, and `-itume` is `-ume`
+                word = "-" + "".join(dropwhile(lambda letter: f"-{letter}" not in valued, word[1:]))
+            at += 2 if word in valued else 1
+        return at
 
     def _rewritten(self, args: list[str]) -> list[str]:
         flags = {

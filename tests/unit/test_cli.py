@@ -877,3 +877,13 @@ def test_a_prune_tells_what_the_managers_refuse(swarm, monkeypatch):
     swarm.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
     monkeypatch.setattr("pyswarm.client.Client.remove", refuse)
     assert "in use by now" in swarm("volume", "prune", "-af", code=1).stderr
+
+
+@pytest.mark.parametrize(
+    "before", [(), ("-u", "me"), ("-qu", "me"), ("-ume",), ("--user", "me"), ("--user=me",)]
+)
+def test_a_containers_own_flags_reach_it_as_typed(swarm: CliManager, before: tuple[str, ...]) -> None:
+    own = ("app", "--quiet=false", "--init=true")
+    swarm("service", "create", "-d", *before, "--tty=true", "nginx", *own)
+    (container,) = swarm.objects(lambda view: [each.spec.task.container for each in view.services()])
+    assert (container.args, container.tty) == (own, True)
