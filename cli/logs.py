@@ -13,7 +13,7 @@ from cli.completion import complete
 from cli.lazy import GoCommand
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.errors import Invalid
-from pyswarm.log_levels import LEVELS, level_of
+from pyswarm.log_levels import LEVELS, Threshold
 from pyswarm.log_lines import Prefix, chosen, lines
 from pyswarm.moments import moment
 
@@ -39,8 +39,8 @@ def tail_of(text: str) -> int:
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option(
     "--level",
-    type=click.Choice(LEVELS, case_sensitive=False),
-    help="Only lines that say they are this grave or more, of those that --tail leaves.",
+    type=click.Choice((*LEVELS, "warn"), case_sensitive=False),
+    help="Only lines that say they are this grave or more, with their traces, of those that --tail leaves.",
 )
 @click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names in output.")
 @click.option("--no-task-ids", is_flag=True, help="Do not include task IDs in output.")
@@ -92,9 +92,14 @@ async def logs(
         nodes = {} if no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
         slots = max([1, *(each.spec.mode.replicas for each in services), *(each.slot for each in tasks)])
         prefix = Prefix(nodes, not no_resolve, not no_task_ids, no_trunc, slots)
+    threshold = Threshold(level) if level else None
+
+    def grave(message: LogMessage) -> bool:
+        source = message.task_id, message.stream
+        return threshold is None or threshold.passes(source, message.data.decode(errors="replace"))
+
     async for message in client.logs(request):
-        grave = not level or level_of(message.data.decode(errors="replace")) >= LEVELS.index(level)
-        if message.warning or (grave and wanted.search(message.data)):
+        if message.warning or (grave(message) and wanted.search(message.data)):
             show(message, prefix, timestamps)
 
 

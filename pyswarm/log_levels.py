@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Hashable
 from contextlib import suppress
 
 LEVELS = ("debug", "info", "warning", "error")
@@ -28,6 +29,10 @@ _SAID = (
     ),
 )
 _GLOG = re.compile(r"([IWEF])\d{4} \d\d:\d\d:\d\d")
+_TRACE = re.compile(
+    r"\s|$|Traceback \(|Caused by:|During handling of|The above exception|[\w.$]*(?:Error|Exception)(?::|\s*$)"
+)
+"""How a line begins that goes on with the one before it."""
 
 
 def level_of(line: str) -> int:
@@ -45,3 +50,21 @@ def level_of(line: str) -> int:
             return _WORDS.get(found[1].lower(), -1)
     letter = _GLOG.match(text)
     return {"I": 1, "W": 2, "E": 3, "F": 3}[letter[1]] if letter else -1
+
+
+class Threshold:
+    """Lets lines of a level or above it pass, each with the trace that follows it."""
+
+    def __init__(self, level: str) -> None:
+        self._least = _WORDS[level]
+        self._passing: set[Hashable] = set()
+        """The sources whose last line has passed."""
+
+    def passes(self, source: Hashable, line: str) -> bool:
+        """To be asked of every line, in the order in which its `source` wrote them."""
+        level = level_of(line)
+        if level >= self._least:
+            self._passing.add(source)
+        elif level >= 0 or not _TRACE.match(_COLOUR.sub("", line)):
+            self._passing.discard(source)
+        return source in self._passing

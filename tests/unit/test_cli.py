@@ -887,3 +887,14 @@ def test_a_containers_own_flags_reach_it_as_typed(swarm: CliManager, before: tup
     swarm("service", "create", "-d", *before, "--tty=true", "nginx", *own)
     (container,) = swarm.objects(lambda view: [each.spec.task.container for each in view.services()])
     assert (container.args, container.tty) == (own, True)
+
+
+@pytest.mark.parametrize("level", ["warning", "warn"])
+def test_a_trace_is_as_grave_as_the_line_before_it(swarm: CliManager, level: str) -> None:
+    trace = ["ERROR no", "Traceback (most recent call last):", '  File "a.py", line 1', "KeyError: 1"]
+    said = [("a", trace[0]), ("b", "  of another task"), *(("a", each) for each in trace[1:])]
+    said += [("a", each) for each in ("GET /", "  of that", "INFO yes", "  of this")]
+    swarm.played.logs = [
+        LogMessage(task_id=task, nanos=at, data=f"{text}\n".encode()) for at, (task, text) in enumerate(said)
+    ]
+    assert swarm("logs", "--raw", "--level", level, "--all").stdout.splitlines() == trace
