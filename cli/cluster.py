@@ -31,13 +31,6 @@ On a machine that has no pyswarm yet, first:
     {way}
 """
 
-CGROUP_DRIVER: Mapping[str, Any] = {
-    "type": click.Choice(("auto", "cgroupfs", "systemd")),
-    "default": "auto",
-    "show_default": True,
-    "help": "Who makes the cgroups of containers.",
-}
-
 
 def join_hint(role: str, token: str, address: str) -> str:
     """What to do on the next machine."""
@@ -45,6 +38,30 @@ def join_hint(role: str, token: str, address: str) -> str:
 
     return JOIN_HINT.format(role=role, token=token, address=address, way=source.way())
 
+
+_agent_options = option_set(
+    click.option(
+        "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
+    ),
+    click.option(
+        "--cgroup-driver",
+        type=click.Choice(("auto", "cgroupfs", "systemd")),
+        default="auto",
+        show_default=True,
+        help="Who makes the cgroups of containers.",
+    ),
+    click.option("--link-prefix", default="ps", hidden=True),
+    click.option(
+        "--insecure-registry",
+        "insecure_registries",
+        multiple=True,
+        help="Registry to use without TLS (host[:port]).",
+    ),
+    click.option(
+        "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
+    ),
+)
+"""The flags for how a node runs containers."""
 
 init_options = option_set(
     click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
@@ -106,20 +123,7 @@ init_options = option_set(
         metavar="DIR",
         help="Where this node keeps what a reboot may lose.",
     ),
-    click.option(
-        "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
-    ),
-    click.option("--cgroup-driver", **CGROUP_DRIVER),
-    click.option("--link-prefix", default="ps", hidden=True),
-    click.option(
-        "--insecure-registry",
-        "insecure_registries",
-        multiple=True,
-        help="Registry to use without TLS (host[:port]).",
-    ),
-    click.option(
-        "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
-    ),
+    _agent_options,
     click.option("--log-format", type=click.Choice(("text", "json")), default="text", hidden=True),
 )
 """The flags of `init`, Swarm's first."""
@@ -227,20 +231,7 @@ def start(restart: bool) -> None:
 @click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active")
 @click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
 @click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377).")
-@click.option(
-    "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
-)
-@click.option("--cgroup-driver", **CGROUP_DRIVER)
-@click.option("--link-prefix", default="ps", hidden=True)
-@click.option(
-    "--insecure-registry",
-    "insecure_registries",
-    multiple=True,
-    help="Registry to use without TLS (host[:port]).",
-)
-@click.option(
-    "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
-)
+@_agent_options
 @port_options
 def join(
     api_port: int,

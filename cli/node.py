@@ -95,7 +95,6 @@ async def ps(
     **shown: Any,
 ) -> None:
     """List tasks running on one or more nodes, defaults to current node."""
-
     found, errors = await inspection.gather(nodes or ("self",), lambda ref: client.get(Node, ref))
     if found:
         wanted = [("node", each.id) for each in found]

@@ -148,7 +148,6 @@ def _inspect(noun: Noun[T]) -> click.Command:
     @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
     @looking
     async def inspect(client: Client, names: tuple[str, ...], format: str, human_friendly: bool) -> None:
-
         await inspection.inspect(
             names,
             lambda ref: client.get(noun.cls, ref),

@@ -87,7 +87,6 @@ async def ps(
     **shown: Any,
 ) -> None:
     """List the tasks of one or more services."""
-
     found, errors = await inspection.gather(services, lambda ref: client.get(Service, ref))
     if found:
         wanted = [("service", each.id) for each in found]

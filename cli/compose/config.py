@@ -10,14 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.compose.files import (
-    Sources,
-    rendered,
-    show_warnings,
-)
-from cli.compose.group import (
-    source_options,
-)
+from cli.compose.files import Sources, rendered, show_warnings
+from cli.compose.group import source_options
 from cli.compose.session import ComposeCommand
 from pyswarm.errors import Invalid
 

@@ -7,14 +7,7 @@ from typing import Any
 import click
 
 from cli.app import warn
-from cli.compose.files import (
-    Settings,
-    Sources,
-    explained,
-    remember,
-    show_warnings,
-    warnings_of,
-)
+from cli.compose.files import Settings, Sources, explained, remember, show_warnings, warnings_of
 from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup, option_set
 
