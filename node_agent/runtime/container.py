@@ -1,0 +1,253 @@
+"""One container as its files and pidfds tell it: found again by any agent, and watched until it ends."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import os
+import signal
+from contextlib import suppress
+from dataclasses import asdict, dataclass, fields
+from functools import cached_property
+from pathlib import Path
+
+from node_agent.ports import Exit
+from node_agent.runtime import cgroups, conmon
+from node_agent.runtime.cgroups import CgroupLayout
+from node_agent.runtime.execs import kill_session
+from node_agent.runtime.oci_spec.context import Json
+from node_agent.runtime.processes import alive, ends, open_process, read_pid, read_text, start_time
+from pyswarm.clock import Clock
+from pyswarm.errors import NotFound, Unavailable
+
+log = logging.getLogger(__name__)
+
+UNKNOWN_EXIT = 137
+"""The exit code of a container whose monitor was killed, so that nobody saw its own."""
+KILL_TIMEOUT = 10.0
+"""Seconds a killed container may take to be gone (its processes may wait for a disk)."""
+_LACK_PAUSE = 1.0
+"""Seconds until something is tried again for which the machine had no descriptor."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Record:
+    """What `container.json` in a bundle tells a successor."""
+
+    runtime: str
+    """Path of the OCI runtime."""
+    cgroup: str
+    systemd: bool
+    stdin_once: bool = True
+    """Whether conmon ends its input as soon as any client leaves."""
+    hooked: bool = False
+    """Whether the runtime itself has to start and delete it, since that runs its hooks."""
+
+    @property
+    def known_to_runc(self) -> bool:
+        return Path(self.runtime).name == "runc"
+
+    def save(self, bundle: Path) -> None:
+        write(bundle / "container.json", json.dumps(asdict(self)))
+
+    @classmethod
+    def load(cls, bundle: Path) -> Record | None:
+        """None where an agent was killed before it had written one. A later agent may have told more."""
+        try:
+            told: Json = json.loads(read_text(bundle / "container.json"))
+        except ValueError:
+            return None
+        return cls(**{each.name: told[each.name] for each in fields(cls) if each.name in told})
+
+
+class Container:
+    """What is known of one container; the files in its bundle say the same."""
+
+    def __init__(
+        self, task_id: str, bundle: Path, record: Record, exit_file: Path, layout: CgroupLayout, clock: Clock
+    ) -> None:
+        self.task_id = task_id
+        self.bundle = bundle
+        self.record = record
+        self.layout = layout
+        self._exit_file = exit_file
+        self._clock = clock
+        self.ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
+        self.pid = 0
+        """0 while it does not exist."""
+        self.init: int | None = None
+        """pidfd of its first process; None when that has ended."""
+        self._monitor: int | None = None
+        """pidfd of conmon; None when that has ended."""
+        self.attached = asyncio.Event()
+        """Set when a client has joined its streams."""
+
+    @cached_property
+    def process(self) -> Json:
+        """`process` of its configuration."""
+        return json.loads((self.bundle / "config.json").read_bytes())["process"]
+
+    def processes(self) -> list[int]:
+        """Ids of its processes on this machine."""
+        return cgroups.processes(self.layout, self.record.cgroup)
+
+    def watch(self) -> None:
+        """Read its files, anew if it was watched before, and hear of its end from now on."""
+        self.close()
+        monitor = read_pid(read_text(self.bundle / "conmon.pid"))
+        self._monitor = _open_monitor(monitor, self.task_id)
+        self._read_pids()
+        self._look()
+        if self.ended.done():
+            _forget_descriptor(self._monitor)
+            self._monitor = None
+        elif self._monitor is not None:
+            asyncio.get_running_loop().add_reader(self._monitor, self._on_monitor_end)
+        elif self.pid:
+            self._on_monitor_end()
+        self._end_orphaned_execs()
+
+    def _read_pids(self) -> None:
+        """The init process: from the file written after creation, or (if the agent was killed before) from
+        the runtime's pid file, which names it surely as long as its parent conmon lives."""
+        pid, _, started = read_text(self.bundle / "init").partition(" ")
+        if started.isdecimal():
+            self.pid = int(pid)
+            self.init = open_process(self.pid, int(started))
+            return
+        number = read_pid(read_text(self.bundle / "pid"))
+        if number and self._monitor is not None and alive(self._monitor):
+            self.pid = number
+            self.init = open_process(number, start_time(number))
+            write(self.bundle / "init", f"{number} {start_time(number)}")
+
+    def _end_orphaned_execs(self) -> None:
+        """Kill what an agent that was killed has left running in the container: nobody hears it any more."""
+        for document in sorted(self.bundle.glob("exec-*")):
+            leader = read_pid(read_text(document)) if document.suffix == ".pid" else 0
+            if leader:
+                kill_session(leader, self.processes)
+            document.unlink(missing_ok=True)
+
+    async def settle(self) -> None:
+        """Wait for a conmon that a former agent has started and that is still making the container."""
+        deadline = self._clock.monotonic() + conmon.CREATE_TIMEOUT
+        while not self.pid and self._monitor is not None and self._clock.monotonic() < deadline:
+            if not alive(self._monitor):
+                return
+            self._read_pids()
+            if not self.pid:
+                await asyncio.sleep(0.005)
+
+    def close(self) -> None:
+        """Give back the descriptors; its processes live on."""
+        _forget_descriptor(self._monitor)
+        _forget_descriptor(self.init)
+        self._monitor = self.init = None
+
+    # ------------------------------------------------------------------------------------ its end
+
+    def send_signal(self, number: int) -> None:
+        """To its first process. Raises NotFound when that has ended."""
+        if self.init is not None and not self.ended.done():
+            with suppress(ProcessLookupError):
+                signal.pidfd_send_signal(self.init, number)
+                if number == signal.SIGKILL:
+                    cgroups.thaw(self.layout, self.record.cgroup)  # what is frozen does not die
+                return
+        raise NotFound(f"the container of task {self.task_id} is not running")
+
+    async def finish(self) -> None:
+        """Kill what lives of the container and wait for its end and its monitor's."""
+        if not self.ended.done() and self.init is not None:
+            with suppress(NotFound):
+                self.send_signal(signal.SIGKILL)
+            await asyncio.wait((self.ended,), timeout=KILL_TIMEOUT)
+            if not self.ended.done():
+                raise Unavailable(
+                    f"the container of task {self.task_id} does not end {KILL_TIMEOUT:.0f} seconds after "
+                    "SIGKILL: a process in it waits for a disk or a network file system"
+                )
+        monitor = self._monitor
+        if monitor is None:
+            return
+        asyncio.get_running_loop().remove_reader(monitor)
+        if not await ends(monitor, 2.0):
+            with suppress(ProcessLookupError):
+                signal.pidfd_send_signal(monitor, signal.SIGKILL)
+            await ends(monitor, 2.0)
+
+    def _on_monitor_end(self) -> None:
+        """conmon ended: it has written the exit file just before, if nobody killed it."""
+        loop = asyncio.get_running_loop()
+        try:
+            self._look()
+        except OSError as error:
+            log.warning("task %s has ended, and how cannot be read yet: %s", self.task_id, error)
+            if self._monitor is not None:
+                loop.remove_reader(self._monitor)
+            loop.call_later(_LACK_PAUSE, self._look_again)
+            return
+        _forget_descriptor(self._monitor)
+        self._monitor = None
+        if self.ended.done():
+            return
+        if self.init is None or not alive(self.init):
+            self._lost()
+            return
+        log.warning("task %s: its monitor was killed: the container runs on, without logs", self.task_id)
+        loop.add_reader(self.init, self._lost)
+
+    def _look_again(self) -> None:
+        if not self.ended.done():
+            self._on_monitor_end()
+
+    def _look(self) -> None:
+        """Take note of the exit file, if there is one."""
+        text = "" if self.ended.done() else read_text(self._exit_file)
+        if text.strip().lstrip("-").isdecimal():
+            code = int(text) & 0xFF if int(text) >= 0 else UNKNOWN_EXIT
+            self._end(code, self._exit_file.stat().st_mtime)
+
+    def _lost(self) -> None:
+        """Nobody can know the exit code any more."""
+        if not self.ended.done():
+            self._end(UNKNOWN_EXIT, self._clock.now())
+
+    def _end(self, code: int, finished: float) -> None:
+        oom = (self.bundle / "oom").exists() or cgroups.oom_kills(self.layout, self.record.cgroup) > 0
+        _forget_descriptor(self.init)
+        self.init = None
+        self.ended.set_result(Exit(code=code, oom_killed=oom, finished_at=finished))
+
+
+def write(path: Path, text: str) -> None:
+    """A file of a bundle, which is root's alone."""
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+    with os.fdopen(descriptor, "wb", buffering=0) as file:
+        file.write(text.encode())
+
+
+def _open_monitor(pid: int, task_id: str) -> int | None:
+    """A pidfd of conmon, if this pid is still the conmon of this task."""
+    if not pid:
+        return None
+    try:
+        descriptor = os.pidfd_open(pid)
+    except ProcessLookupError:
+        return None
+    try:
+        if task_id in read_text(Path(f"/proc/{pid}/cmdline")):
+            return descriptor
+    except OSError:
+        os.close(descriptor)
+        raise
+    os.close(descriptor)
+    return None
+
+
+def _forget_descriptor(descriptor: int | None) -> None:
+    if descriptor is not None:
+        asyncio.get_running_loop().remove_reader(descriptor)
+        os.close(descriptor)
