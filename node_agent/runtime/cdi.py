@@ -12,15 +12,13 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-from node_agent.runtime.oci_spec.context import DeviceNode
+from node_agent.runtime.oci_spec.context import DeviceNode, Json
 from pyswarm.devices import is_name, kind_of, serves
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import DeviceRequest, GenericResource
 
-Json = dict[str, Any]
 log = logging.getLogger(__name__)
 
 DIRECTORIES = (Path("/etc/cdi"), Path("/var/run/cdi"))

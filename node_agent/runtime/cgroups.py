@@ -184,7 +184,7 @@ def _usage_v1(layout: CgroupLayout, path: str) -> Usage | None:
     text = _read(f"{blkio}/blkio.throttle.io_service_bytes_recursive") or _read(
         f"{blkio}/blkio.throttle.io_service_bytes"
     )
-    read, written = _v1_bytes(text or "")
+    read, written = _v1_bytes(text)
     return Usage(
         cpu_nanos=cpu or 0,
         memory=max(0, (used or 0) - parts.get("total_inactive_file", 0)),
@@ -213,7 +213,7 @@ def _usage_v2(layout: CgroupLayout, path: str) -> Usage | None:
         return None
     parts = _keys(f"{base}/memory.stat")
     read = written = 0
-    for line in (_read(f"{base}/io.stat") or "").splitlines():
+    for line in _read(f"{base}/io.stat").splitlines():
         values = dict(item.split("=", 1) for item in line.split()[1:] if "=" in item)
         read += int(values.get("rbytes", 0))
         written += int(values.get("wbytes", 0))
@@ -231,9 +231,8 @@ def _usage_v2(layout: CgroupLayout, path: str) -> Usage | None:
 
 def oom_kills(layout: CgroupLayout, path: str) -> int:
     """How many processes of the cgroup the kernel killed for want of memory; 0 when it is not there."""
-    if layout.version == "v2":
-        return _keys(f"{layout.unified}{path}/memory.events").get("oom_kill", 0)
-    return _keys(f"{layout.directory(path, 'memory')}/memory.oom_control").get("oom_kill", 0)
+    name = "memory.events" if layout.version == "v2" else "memory.oom_control"
+    return _keys(f"{layout.directory(path, 'memory')}/{name}").get("oom_kill", 0)
 
 
 def processes(layout: CgroupLayout, path: str) -> list[int]:
@@ -241,7 +240,7 @@ def processes(layout: CgroupLayout, path: str) -> list[int]:
     controller = "pids" if layout.has("pids") else "memory"
     found: set[int] = set()
     for directory in _below(layout.directory(path, controller)):
-        found.update(int(word) for word in (_read(f"{directory}/cgroup.procs") or "").split())
+        found.update(int(word) for word in _read(f"{directory}/cgroup.procs").split())
     return sorted(found)
 
 
@@ -250,12 +249,9 @@ def processes(layout: CgroupLayout, path: str) -> list[int]:
 
 def thaw(layout: CgroupLayout, path: str) -> None:
     """Let the processes of a cgroup go on that was frozen."""
-    if layout.version == "v2":
-        file, word = f"{layout.unified}{path}/cgroup.freeze", "0"
-    else:
-        file, word = f"{layout.directory(path, 'freezer')}/freezer.state", "THAWED"
+    name, word = ("cgroup.freeze", "0") if layout.version == "v2" else ("freezer.state", "THAWED")
     with suppress(OSError):
-        Path(file).write_text(word)
+        Path(layout.directory(path, "freezer"), name).write_text(word)
 
 
 def kill(layout: CgroupLayout, path: str) -> None:
@@ -326,28 +322,29 @@ def _below(directory: str) -> Iterator[str]:
         yield from _below(name)
 
 
-def _read(name: str) -> str | None:
+def _read(name: str) -> str:
+    """Empty for a file that cannot be read."""
     try:
         descriptor = os.open(name, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
-        return None
+        return ""
     try:
         return os.read(descriptor, 1 << 16).decode()
     except OSError:
-        return None
+        return ""
     finally:
         os.close(descriptor)
 
 
 def _number(name: str) -> int | None:
-    text = (_read(name) or "").strip()
+    text = _read(name).strip()
     return int(text) if text.isdecimal() else None
 
 
 def _keys(name: str) -> dict[str, int]:
     """Files of `name number` lines."""
     result: dict[str, int] = {}
-    for line in (_read(name) or "").splitlines():
+    for line in _read(name).splitlines():
         key, _, value = line.partition(" ")
         if value.isdecimal():
             result[key] = int(value)

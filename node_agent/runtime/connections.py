@@ -7,7 +7,6 @@ order.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -25,14 +24,9 @@ def clients(pid: int) -> bool:
 
 def _rows(pid: int, table: str) -> Sequence[str]:
     try:
-        descriptor = os.open(f"/proc/{pid}/net/{table}", os.O_RDONLY | os.O_CLOEXEC)
-    except OSError:
+        return Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:]
+    except OSError:  # the process has just ended
         return ()
-    with os.fdopen(descriptor) as file:
-        try:
-            return file.read().splitlines()[1:]
-        except OSError:  # the process has just ended
-            return ()
 
 
 def connected(rows: Iterable[str]) -> bool:

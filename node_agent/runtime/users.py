@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
-import struct
 from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 
+from node_agent.mounts import open_in_root
 from pyswarm.errors import Invalid
 
-_OPENAT2 = 437
-"""The number of openat2(2), the same on every architecture."""
-_RESOLVE_IN_ROOT, _RESOLVE_NO_MAGICLINKS = 0x10, 0x02
-_libc = ctypes.CDLL(None, use_errno=True)
 _MAX_FILE = 4 << 20
 
 
@@ -75,19 +71,9 @@ def _groups(group: str) -> list[tuple[list[str], int]]:
 
 def read_inside(root: str, path: str) -> str:
     """The text of a file as seen from inside `root`: links in it cannot lead out. "" when there is none."""
-    try:
-        directory = os.open(root, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    except OSError:
-        return ""
-    try:
-        how = struct.pack(
-            "QQQ", os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK, 0, _RESOLVE_IN_ROOT | _RESOLVE_NO_MAGICLINKS
-        )
-        descriptor: int = _libc.syscall(_OPENAT2, directory, os.fsencode(path), how, len(how))
-    finally:
-        os.close(directory)
-    if descriptor < 0:
-        return ""
-    with suppress(OSError), os.fdopen(descriptor, "rb") as file:
+    with (
+        suppress(OSError),
+        os.fdopen(open_in_root(Path(root), path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file,
+    ):
         return file.read(_MAX_FILE).decode(errors="replace")
     return ""

@@ -13,7 +13,7 @@ from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, Context, Device
 from node_agent.runtime.oci_spec.devices import device_entry, device_nodes
 from node_agent.runtime.oci_spec.mounts import mounts_part, root_propagation
 from node_agent.runtime.oci_spec.process import process_part
-from node_agent.runtime.oci_spec.resources import resources_part
+from node_agent.runtime.oci_spec.resources import disk_paths, resources_part
 from node_agent.runtime.oci_spec.security import read_security
 from pyswarm import capabilities
 from pyswarm.devices import is_name
@@ -58,28 +58,10 @@ class Bundle:
 
 def device_paths(launch: Launch) -> tuple[str, ...]:
     """Paths of the node that must be looked up (stat) before `build`; `/dev` stands for every device."""
-    container, resources = launch.task.spec.container, launch.task.spec.resources
-    if not (
-        container.privileged
-        or container.devices
-        or resources.blkio_weight_device
-        or resources.blkio_read_bps
-        or resources.blkio_write_bps
-        or resources.blkio_read_iops
-        or resources.blkio_write_iops
-    ):
-        return ()
+    container = launch.task.spec.container
     paths = ["/dev"] if container.privileged else []
     paths += [device.path_on_host for device in container.devices if not is_name(device.path_on_host)]
-    for group in (
-        resources.blkio_weight_device,
-        resources.blkio_read_bps,
-        resources.blkio_write_bps,
-        resources.blkio_read_iops,
-        resources.blkio_write_iops,
-    ):
-        paths += [device.path for device in group]
-    return tuple(dict.fromkeys(paths))
+    return tuple(dict.fromkeys((*paths, *disk_paths(launch.task))))
 
 
 def build(
@@ -95,7 +77,7 @@ def build(
     `devices` maps each of `device_paths(launch)` to the devices found there (several for a directory, none
     when it does not exist). Raises Invalid, naming the field, for what cannot be had.
     """
-    context = Context(launch, cgroup, systemd, host or Host(), devices or {})
+    context = Context(launch, cgroup, host or Host(), devices or {})
     spec = launch.task.spec.container
     _refuse_unsupported(spec, launch.joined)
     context.security = read_security(context)

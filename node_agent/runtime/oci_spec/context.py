@@ -73,7 +73,6 @@ class Context:
 
     launch: Launch
     cgroup: CgroupLayout
-    systemd: bool
     host: Host
     devices: Mapping[str, Sequence[DeviceNode]]
     security: Security = field(default_factory=Security)

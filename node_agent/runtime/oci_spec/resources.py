@@ -30,35 +30,40 @@ def resources_part(context: Context) -> Json:
 def limits(task: Task, cgroup: CgroupLayout) -> Json:
     """What a container that runs may use from now on: the part of `build` that can change meanwhile."""
     launch = Launch(task=task, image=ImageConfig(id="", digest=""), rootfs=Path())
-    found = resources_part(Context(launch, cgroup, False, Host(), {}))
+    found = resources_part(Context(launch, cgroup, Host(), {}))
     return {name: part for name, part in found.items() if name != "devices"}
+
+
+def disk_paths(task: Task) -> list[str]:
+    """The disks that the task's limits name."""
+    wanted = task.spec.resources
+    rates = (
+        *wanted.blkio_read_bps,
+        *wanted.blkio_write_bps,
+        *wanted.blkio_read_iops,
+        *wanted.blkio_write_iops,
+    )
+    return [device.path for device in (*wanted.blkio_weight_device, *rates)]
 
 
 def _cpu(context: Context) -> Json:
     wanted = context.resources
-    cpu: Json = {}
-    if wanted.cpu_shares:
-        cpu["shares"] = wanted.cpu_shares
-    if wanted.limits.nano_cpus and not wanted.cpu_quota:
-        period = wanted.cpu_period or CPU_PERIOD
-        cpu["period"] = period
-        cpu["quota"] = max(1000, wanted.limits.nano_cpus * period // 1_000_000_000)
-    else:
-        if wanted.cpu_period:
-            cpu["period"] = wanted.cpu_period
-        if wanted.cpu_quota:
-            cpu["quota"] = wanted.cpu_quota
-    if wanted.cpu_rt_period:
-        cpu["realtimePeriod"] = wanted.cpu_rt_period
-    if wanted.cpu_rt_runtime:
-        cpu["realtimeRuntime"] = wanted.cpu_rt_runtime
-    if wanted.cpuset_cpus:
-        cpu["cpus"] = wanted.cpuset_cpus
-    if wanted.cpuset_mems:
-        cpu["mems"] = wanted.cpuset_mems
+    period, quota = wanted.cpu_period, wanted.cpu_quota
+    if wanted.limits.nano_cpus and not quota:
+        period = period or CPU_PERIOD
+        quota = max(1000, wanted.limits.nano_cpus * period // 1_000_000_000)
     if (wanted.cpu_rt_period or wanted.cpu_rt_runtime) and not context.cgroup.realtime:
         raise Invalid("cpu_rt_runtime: this node's kernel has no real-time group scheduling: leave it out")
-    return cpu
+    cpu = {
+        "shares": wanted.cpu_shares,
+        "period": period,
+        "quota": quota,
+        "realtimePeriod": wanted.cpu_rt_period,
+        "realtimeRuntime": wanted.cpu_rt_runtime,
+        "cpus": wanted.cpuset_cpus,
+        "mems": wanted.cpuset_mems,
+    }
+    return {name: value for name, value in cpu.items() if value}
 
 
 def _memory(context: Context) -> Json:
