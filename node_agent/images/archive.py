@@ -11,7 +11,6 @@ import hashlib
 import io
 import json
 import tarfile
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -21,7 +20,7 @@ from node_agent.images.library import Library
 from node_agent.images.naming import meant
 from node_agent.images.store import MANIFEST_LIMIT, StoredImage
 from node_agent.images.transfer import proven
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid
 from pyswarm.references import familiar, parse
 
 INDEX = "manifest.json"
@@ -35,6 +34,7 @@ class Archives:
     """Archives of one store's images."""
 
     def __init__(self, library: Library) -> None:
+        self._library = library
         self._buildah = library.buildah
         self._store = library.store
         self._names = library.names
@@ -43,15 +43,12 @@ class Archives:
     async def save(self, references: Sequence[str], target: Path) -> None:
         """Write images as one docker archive (`docker save`); one that is named by its id has no name there. They keep
         the digests that services are pinned to."""
-        self._buildah.prepare()
         known: dict[str, Any] = {}
-        with tempfile.TemporaryDirectory(dir=self._buildah.tmp, prefix="save-") as work:
+        with self._buildah.scratch("save") as work:
             made: list[Path] = []
             for number, reference in enumerate(references):
-                image = self._store.find(reference)
-                if image is None:
-                    raise NotFound(f"no such image: {reference}")
-                made.append(Path(work) / f"{number}.tar")
+                image = self._library.get(reference)
+                made.append(work / f"{number}.tar")
                 await self._buildah.run(
                     "push", image.id, f"docker-archive:{made[-1]}{_named(image, reference)}"
                 )
@@ -74,8 +71,9 @@ class Archives:
         loaded: list[str] = []
         known = await asyncio.to_thread(_read_known, source)
         for number, found in enumerate(await asyncio.to_thread(names, source)):
-            output = await self._buildah.run("pull", "--policy=always", f"docker-archive:{source}:@{number}")
-            image_id = output.strip().splitlines()[-1].removeprefix("sha256:")
+            image_id = await self._buildah.make_image(
+                "pull", "--policy=always", f"docker-archive:{source}:@{number}"
+            )
             for name in found:
                 await self._names.give(image_id, parse(name).made_name)
             self._remember(image_id, known.get(image_id))
@@ -100,7 +98,7 @@ class Archives:
             "Mapping[str, Any]", digests if isinstance(digests, dict) else {}
         ).items():
             if digest in proofs:
-                self._origins.note(image_id, repository, digest, {image.id for image in self._store.images()})
+                self._origins.note(image_id, repository, digest)
 
 
 def _texts(value: object) -> Iterator[str]:
@@ -125,13 +123,21 @@ def _add(archive: Path, name: str, data: bytes) -> None:
         out.addfile(entry, io.BytesIO(data))
 
 
+def _read(path: Path, name: str) -> object:
+    """A JSON file of an archive. Raises Invalid when it has none of that name."""
+    try:
+        with tarfile.open(path) as archive:
+            file = archive.extractfile(name)
+            return json.loads(file.read()) if file is not None else None
+    except (tarfile.TarError, KeyError, ValueError, EOFError) as error:
+        raise Invalid(f"this is no archive of images, as `pyswarm image save` writes them: {error}") from None
+
+
 def _read_known(path: Path) -> Mapping[str, Any]:
     """{} for archives of others."""
     try:
-        with tarfile.open(path) as archive:
-            file = archive.extractfile(KNOWN)
-            found = json.loads(file.read()) if file is not None else None
-    except (tarfile.TarError, KeyError, ValueError, EOFError):
+        found = _read(path, KNOWN)
+    except Invalid:
         return {}
     return cast("Mapping[str, Any]", found) if isinstance(found, dict) else {}
 
@@ -157,12 +163,7 @@ def names(archive: Path) -> Sequence[Sequence[str]]:
 
 
 def _index(path: Path) -> list[dict[str, Any]]:
-    try:
-        with tarfile.open(path) as archive:
-            file = archive.extractfile(INDEX)
-            found = json.loads(file.read()) if file is not None else None
-    except (tarfile.TarError, KeyError, ValueError, EOFError) as error:
-        raise Invalid(f"this is no archive of images, as `pyswarm image save` writes them: {error}") from None
+    found = _read(path, INDEX)
     if not isinstance(found, list):
         raise Invalid(f"this is no archive of images: its {INDEX} is no list")
     return cast("list[dict[str, Any]]", found)

@@ -69,7 +69,6 @@ class Builder:
     async def build(self, request: BuildImage, progress: Progress) -> str:
         """Build an image from a Dockerfile; returns its id. Every line that buildah prints goes to `progress`. Raises
         Invalid with the step that failed."""
-        self._buildah.prepare()
         text, made = _dockerfile(request), dockerfile.Written("", {}, {})
         if text is not None:
             made = await BuildInputs(self._library, request, partial(self._built, progress)).dockerfile(text)
@@ -80,14 +79,14 @@ class Builder:
     async def _built(self, progress: Progress, request: BuildImage, made: dockerfile.Written) -> str:
         """Without a text, buildah looks for the Dockerfile itself."""
         with (
-            tempfile.TemporaryDirectory(dir=self._buildah.tmp, prefix="build-") as work,
+            self._buildah.scratch("build") as work,
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
             _short(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
         ):
-            environment = self._buildah.trusting(self._insecure_names(request, made.text), Path(work))
+            environment = self._buildah.trusting(self._insecure_names(request, made.text), work)
             environment["TMPDIR"] = str(tmp)
-            id_file = Path(work) / "iid"
+            id_file = work / "iid"
             argv = [
                 "build",
                 "--format=docker",
@@ -98,7 +97,7 @@ class Builder:
             if request.auths:
                 argv.append(f"--authfile={logins}")
             if made.text:
-                argv += _files(request, made, Path(work))
+                argv += _files(request, made, work)
             elif request.dockerfile:
                 argv.append(f"--file={request.dockerfile}")
             await self._run(argv, request, made, progress, environment)
@@ -164,7 +163,6 @@ class Builder:
 
     async def take(self, files: Path, made: Said) -> str:
         """Make an image of a root file system's archive (`docker import`); returns its id."""
-        self._buildah.prepare()
         if not await asyncio.to_thread(tarfile.is_tarfile, files):
             raise Invalid("this is no archive of files (tar, which may be compressed by gzip, bzip2 or xz)")
 
@@ -189,23 +187,22 @@ class Builder:
             )
             if words := [word for pair in said if pair[1] for word in pair]:
                 await self._buildah.run("config", *words, container)
-            output = await self._buildah.run(
+            image_id = await self._buildah.make_image(
                 "commit", "--format=docker", "--identity-label=false", "--quiet", container
             )
         finally:
             await self._buildah.run("rm", container)
             if configured:
                 await self._buildah.run("rmi", configured)
-        image_id = output.strip().splitlines()[-1].removeprefix("sha256:")
         if made.name:
             await self._names.give(image_id, parse(made.name).made_name)
         return image_id
 
     async def _configured(self, base: str, instructions: Sequence[str]) -> str:
         """The same image, to be run as the instructions say."""
-        with tempfile.TemporaryDirectory(dir=self._buildah.tmp, prefix="commit-") as empty:
+        with self._buildah.scratch("commit") as empty:
             text = "\n".join((f"FROM {base}", *instructions, ""))
-            return await self.build(BuildImage(context=empty, dockerfile_inline=text), lambda line: None)
+            return await self.build(BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None)
 
 
 @contextmanager

@@ -63,8 +63,7 @@ class Cleaner:
         that Unix time, have each of `labels` (`key` or `key=value`) and none of `without`. Returns the ids removed
         and the bytes freed. `steps`: nothing but those."""
         size = self._library.disk_use()
-        kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
-        used = kept | set(await self._holders.used())
+        used = await self._needed(keep)
         old = self._library.clock.now() - _OLD_ENOUGH
         doomed = [
             image
@@ -77,6 +76,11 @@ class Cleaner:
         ]
         gone = [image.id for image in doomed if await self._try_remove(image)]
         return gone, max(0, size - self._library.disk_use())
+
+    async def _needed(self, keep: Sequence[str]) -> Collection[str]:
+        """Ids of the images that tasks here use, or that `keep` names."""
+        kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
+        return kept.union(await self._holders.used())
 
     def _labelled(self, image: StoredImage, wanted: Sequence[str], unwanted: Sequence[str]) -> bool:
         if not wanted and not unwanted:
@@ -94,8 +98,7 @@ class Cleaner:
         full = full or self._full
         if full() < DISK_FULL:
             return []
-        kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
-        used = kept | set(await self._holders.used())
+        used = await self._needed(keep)
         gone: list[str] = []
         for image in self._collectable(used):
             if full() < DISK_ENOUGH:

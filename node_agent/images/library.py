@@ -26,7 +26,7 @@ class Library:
         self.clock = clock
         self.store = ImageStore(self.buildah.root, self.buildah.conf / "manifests")
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
-        self.origins = Origins(self.buildah.conf / "origins.json")
+        self.origins = Origins(self.buildah.conf / "origins.json", self.store)
 
     def get(self, reference: str) -> StoredImage:
         """Raises NotFound."""
@@ -40,10 +40,6 @@ class Library:
 
     def tls(self, domain: str) -> Sequence[str]:
         return ("--tls-verify=false",) if insecure(domain, self.insecure) else ()
-
-    def note_origin(self, image: StoredImage, reference: Reference, digest: str) -> None:
-        known = {each.id for each in self.store.images()}
-        self.origins.note(image.id, reference.repository, digest, known)
 
     def disk_use(self, ids: Collection[str] | None = None) -> int:
         """Bytes of all layers, or of those that the images with these ids have."""

@@ -7,19 +7,20 @@ are compressed anew. Tools that look for newer images compare the digest of the 
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import cast
 
-from node_agent.images.store import StoredImage
+from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.references import Reference, familiar, parse
 
 
 class Origins:
     """A small file beside the store: by image id and repository, the digest there."""
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, store: ImageStore) -> None:
         self._file = file
+        self._store = store
 
     def digests(self, image: StoredImage) -> Mapping[str, str]:
         """By each repository that the image is named after (or came from, without a name): the digest there, else the
@@ -32,8 +33,9 @@ class Origins:
         """By which digest the image is known in the reference's repository."""
         return self._read().get(image.id, {}).get(wanted.repository, image.digest)
 
-    def note(self, image_id: str, repository: str, digest: str, known: Collection[str]) -> None:
-        """Write down what was pulled or pushed; images that are not `known` any more are left out."""
+    def note(self, image_id: str, repository: str, digest: str) -> None:
+        """Write down what was pulled or pushed; images that are not in the store any more are left out."""
+        known = {image.id for image in self._store.images()}
         found = {id: digests for id, digests in self._read().items() if id in known}
         found[image_id] = {**found.get(image_id, {}), repository: digest}
         fresh = self._file.with_suffix(".new")

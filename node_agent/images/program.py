@@ -7,9 +7,10 @@ import os
 import pty
 import re
 import shutil
+import tempfile
 import termios
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from node_agent.ports import Paths
@@ -55,6 +56,13 @@ class Buildah:
             "LC_ALL": "C.UTF-8",
         }
         return self._environment
+
+    @contextmanager
+    def scratch(self, purpose: str) -> Generator[Path]:
+        """A directory beside the store, gone at the end of the block."""
+        self.prepare()
+        with tempfile.TemporaryDirectory(dir=self.tmp, prefix=f"{purpose}-") as path:
+            yield Path(path)
 
     def trusting(self, insecure_registries: Sequence[str], directory: Path) -> dict[str, str]:
         """The environment of a command that speaks to these registries without verified TLS, too; its configuration
@@ -128,6 +136,11 @@ class Buildah:
         if code != 0:
             raise _failure(command, code, complaints)
         return "\n".join(output)
+
+    async def make_image(self, command: str, *arguments: str) -> str:
+        """`run` a command that prints an image's id last; returns that."""
+        output = await self.run(command, *arguments)
+        return output.strip().splitlines()[-1].removeprefix("sha256:")
 
 
 class _Terminal(asyncio.Protocol):

@@ -6,11 +6,9 @@ import asyncio
 import json
 import re
 import ssl
-import tempfile
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import cast
 
 from node_agent.images.auth import Credentials, auth_file, decode_header
@@ -86,7 +84,7 @@ class Pulls:
             return False
         if policy == "always":
             return True
-        if policy in ("", "missing", "if_not_present"):
+        if policy in _LAZY:
             return False
         return self._library.clock.now() - self.pull_times().get(reference, 0.0) >= max_age(policy)
 
@@ -126,7 +124,7 @@ class Pulls:
         if image is None:
             raise Invalid(absent(reference, "always"))
         if digest:
-            self._library.note_origin(image, wanted, digest)
+            self._library.origins.note(image.id, wanted.repository, digest)
         return Pulled(image.id, digest, before is None or before.id != image.id)
 
     async def _published(self, wanted: Reference, credentials: Credentials) -> str:
@@ -171,12 +169,10 @@ class Pulls:
         wanted = parse(reference)
         if self.fetch is None:
             raise Unavailable("this node is not connected to a manager")
-        self._library.buildah.prepare()
-        with tempfile.TemporaryDirectory(dir=self._library.buildah.tmp, prefix="fetch-") as work:
+        with self._library.buildah.scratch("fetch") as work:
             async with aclosing(self.fetch(reference)) as arriving:
-                manifests = await receive(arriving, Path(work))
-            output = await self._library.buildah.run("pull", "--policy=always", f"dir:{work}")
-        image_id = output.strip().splitlines()[-1].removeprefix("sha256:")
+                manifests = await receive(arriving, work)
+            image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
         try:
             proofs = proven(wanted.digest, image_id, manifests)
             self._library.store.keep(image_id, proofs)
@@ -185,7 +181,7 @@ class Pulls:
                 await self._library.buildah.run("rmi", image_id)
             raise
         await self._library.names.arrived(image_id, wanted, proofs[wanted.digest])
-        self._library.note_origin(self._library.get(image_id), wanted, wanted.digest)
+        self._library.origins.note(image_id, wanted.repository, wanted.digest)
 
     def pull_times(self) -> dict[str, float]:
         try:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from contextlib import suppress
 
 from node_agent.images.auth import auth_file, decode_header
@@ -28,10 +27,12 @@ class Pushes:
         """Push an image to the registry in its name; returns the digest it has there, by which it is found here from
         now on, too."""
         wanted, image = parse(reference), self._library.get(reference)
-        environment = self._library.buildah.prepare()
-        digest_file = self._library.buildah.tmp / f"digest-{os.getpid()}-{id(wanted)}"
         credentials = decode_header(auth)
-        with auth_file(self._library.auth_dir, wanted.domain, credentials) as path:
+        with (
+            self._library.buildah.scratch("push") as work,
+            auth_file(self._library.auth_dir, wanted.domain, credentials) as path,
+        ):
+            digest_file = work / "digest"
             try:
                 await self._library.buildah.run(
                     "push",
@@ -41,20 +42,17 @@ class Pushes:
                     image.id,
                     f"docker://{wanted.repository}:{wanted.tag}",
                     progress=progress,
-                    environment=environment,
                     bars=bars,
                 )
                 digest = digest_file.read_text().strip()
             except Invalid as error:
                 raise _not_pushed(wanted, reference, str(error)) from error
-            finally:
-                digest_file.unlink(missing_ok=True)
         with suppress(PyswarmError):
             there = parse(f"{wanted.repository}@{digest}")
             manifest = await asyncio.to_thread(self._library.registry(wanted, credentials).manifest, there)
             self._library.store.keep(image.id, {digest: manifest.data})
         await self._library.names.give(image.id, f"{wanted.repository}:{wanted.tag}")
-        self._library.note_origin(image, wanted, digest)
+        self._library.origins.note(image.id, wanted.repository, digest)
         return digest
 
 
