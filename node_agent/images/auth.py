@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import json
 import tempfile
 from collections.abc import Generator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, cast
 
 from pyswarm.errors import Invalid
 from pyswarm.registry_http import Credentials
-
-DOCKER_HUB_KEY = "https://index.docker.io/v1/"
 
 
 def decode_header(value: str) -> Credentials:
@@ -24,7 +21,7 @@ def decode_header(value: str) -> Credentials:
     try:
         padded = value + "=" * (-len(value) % 4)
         data: Any = json.loads(base64.b64decode(padded, altchars=b"-_", validate=True))
-    except (ValueError, binascii.Error) as error:
+    except ValueError as error:
         raise Invalid("registry_auth is not base64 JSON as in X-Registry-Auth") from error
     if not isinstance(data, dict):
         raise Invalid("registry_auth is not a JSON object as in X-Registry-Auth")
@@ -51,7 +48,7 @@ def _from_entry(entry: Mapping[str, Any]) -> Credentials:
     if isinstance(packed, str) and packed and not username:
         try:
             username, _, password = base64.b64decode(packed).decode().rstrip("\0").partition(":")
-        except (ValueError, binascii.Error) as error:
+        except ValueError as error:
             raise Invalid("the `auth` field of registry credentials is not base64") from error
     return Credentials(
         username, password, str(entry.get("identitytoken", "")), str(entry.get("registrytoken", ""))
@@ -66,11 +63,6 @@ def _entry(credentials: Credentials) -> dict[str, str]:
     if credentials.registry_token:
         entry["registrytoken"] = credentials.registry_token
     return entry
-
-
-def config_key(domain: str) -> str:
-    """Under which key docker's config.json keeps the login of a registry."""
-    return DOCKER_HUB_KEY if domain in ("docker.io", "index.docker.io", "registry-1.docker.io") else domain
 
 
 @contextmanager
@@ -92,7 +84,7 @@ def auths_file(directory: Path, headers: Mapping[str, str]) -> Generator[Path]:
 def _domain(server: str) -> str:
     """How buildah names what docker's config.json has a key for."""
     host = server.removeprefix("https://").removeprefix("http://").partition("/")[0]
-    return "docker.io" if config_key(host) == DOCKER_HUB_KEY else host
+    return "docker.io" if host in ("index.docker.io", "registry-1.docker.io") else host
 
 
 @contextmanager
@@ -105,5 +97,4 @@ def _written(directory: Path, logins: Mapping[str, Credentials]) -> Generator[Pa
             json.dump({"auths": entries}, file)
         yield Path(name)
     finally:
-        with suppress(FileNotFoundError):
-            Path(name).unlink()
+        Path(name).unlink(missing_ok=True)

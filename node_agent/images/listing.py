@@ -76,7 +76,7 @@ class Listing:
             "Comment": raw.get("comment", ""),
             "Architecture": raw.get("architecture", ""),
             "Os": raw.get("os", ""),
-            "Size": self._library.store.sizes().get(image.id, 0),
+            "Size": sum(self._library.store.layers([image]).values()),
             "Config": raw.get("config") or {},
             **made_of(raw),
             "ContainerConfig": raw.get("container_config") or {},
@@ -91,7 +91,7 @@ class Listing:
         image = self._library.get(reference)
         raw = self._library.store.raw_config(image)
         steps = raw.get("history") or ()
-        sizes = list(self._library.store.layer_sizes(image))
+        sizes = list(self._library.store.layers([image]).values())
         shown: list[Mapping[str, Any]] = []
         for step in steps:
             shown.insert(
@@ -102,7 +102,7 @@ class Listing:
                     "CreatedBy": str(step.get("created_by") or ""),
                     "Comment": "",  # buildah's say on which image a step was done
                     "Tags": None,
-                    "Size": 0 if step.get("empty_layer") or not sizes else sizes.pop(0),
+                    "Size": 0 if step.get("empty_layer") or not sizes else sizes.pop(),
                 },
             )
         if shown:

@@ -11,17 +11,16 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 from typing import Any, cast
 
 from node_agent.ports import ImageConfig
 from pyswarm.errors import Conflict, Fatal, Invalid
+from pyswarm.moments import parse_rfc3339
 from pyswarm.references import Reference, image_id, parse
 from pyswarm.specs import Healthcheck
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.-]+\Z")
-_FRACTION = re.compile(r"\.(\d+)")
 _MANIFEST = "manifest-"
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """Bytes of a manifest or index, as registries limit them."""
@@ -45,11 +44,10 @@ class StoredImage:
 
 
 def unix_time(text: str) -> float:
-    """RFC 3339 with any number of fractional digits."""
-    trimmed = _FRACTION.sub(lambda match: "." + match.group(1)[:6].ljust(6, "0"), text)
+    """Of RFC 3339; 0 for what is no time."""
     try:
-        return datetime.fromisoformat(trimmed.replace("Z", "+00:00")).timestamp()
-    except ValueError:
+        return parse_rfc3339(text)
+    except Invalid:
         return 0.0
 
 
@@ -74,7 +72,7 @@ def _record(entry: Mapping[str, Any]) -> StoredImage:
 class ImageStore:
     """The store below one root directory. Keeps what it read until a file changes."""
 
-    def __init__(self, root: Path, kept: Path | None = None) -> None:
+    def __init__(self, root: Path, kept: Path) -> None:
         """`kept` is a directory of manifests, each named by the image's id and its own digest, under which
         the image is to be found too (see `node_agent.images.transfer`)."""
         self._kept = kept
@@ -123,7 +121,7 @@ class ImageStore:
     def _kept_digests(self) -> Mapping[str, Sequence[str]]:
         """Image id -> digests of the manifests that are kept for it."""
         found: dict[str, list[str]] = {}
-        if self._kept is not None and self._kept.is_dir():
+        if self._kept.is_dir():
             for path in sorted(self._kept.iterdir()):
                 image, _, digest = path.name.partition("-")
                 found.setdefault(image, []).append(f"sha256:{digest}")
@@ -140,8 +138,6 @@ class ImageStore:
     def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
         """Keep these manifests for an image, so that it is found by their digests; those of images that are
         gone are deleted."""
-        if self._kept is None:
-            return
         self._kept.mkdir(mode=0o700, exist_ok=True)
         for digest, data in manifests.items():
             path = self._kept_file(image_id, digest)
@@ -155,7 +151,6 @@ class ImageStore:
         self._load(self.stamp())
 
     def _kept_file(self, image_id: str, digest: str) -> Path:
-        assert self._kept is not None
         return self._kept / f"{image_id}-{digest.removeprefix('sha256:')}"
 
     def written(self, container: str) -> Path:
@@ -219,13 +214,9 @@ class ImageStore:
         """What the agent needs of the configuration."""
         return to_image_config(image.id, image.digest or f"sha256:{image.id}", self.raw_config(image))
 
-    def sizes(self) -> Mapping[str, int]:
-        """Bytes of each image, by id: the sum of its unpacked layers."""
-        layers = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
-        return {image.id: sum(_chain(image.layer, layers)) for image in self.images()}
-
     def layers(self, images: Iterable[StoredImage]) -> Mapping[str, int]:
-        """Bytes of each layer that these images have, by the layer's id: what several share is there once."""
+        """Bytes of each layer that these images have, by the layer's id: what several share is there once. Of one
+        image the topmost comes first."""
         layers = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
         return {
             layer: int(layers[layer].get("diff-size") or 0)
@@ -233,22 +224,12 @@ class ImageStore:
             for layer in _lower(image.layer, layers)
         }
 
-    def layer_sizes(self, image: StoredImage) -> Sequence[int]:
-        """Bytes of each of the image's layers, the lowest first."""
-        layers = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
-        return list(_chain(image.layer, layers))[::-1]
-
 
 def _lower(layer: str, layers: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
     """A layer and those below it."""
     while layer in layers:
         yield layer
         layer = str(layers[layer].get("parent") or "")
-
-
-def _chain(layer: str, layers: Mapping[str, Mapping[str, Any]]) -> Iterator[int]:
-    """The bytes of each of them."""
-    return (int(layers[each].get("diff-size") or 0) for each in _lower(layer, layers))
 
 
 def _load_list(path: Path) -> Sequence[Mapping[str, Any]]:

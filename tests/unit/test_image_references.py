@@ -207,7 +207,7 @@ def test_unknown_policies(policy: str) -> None:
 def _store(root: Path, *records: dict[str, Any]) -> ImageStore:
     (root / "overlay-images").mkdir(parents=True, exist_ok=True)
     (root / "overlay-images" / "images.json").write_text(json.dumps(records))
-    return ImageStore(root)
+    return ImageStore(root, root / "manifests")
 
 
 def _image(letter: str, *names: str, **rest: Any) -> dict[str, Any]:
@@ -217,11 +217,11 @@ def _image(letter: str, *names: str, **rest: Any) -> dict[str, Any]:
 
 
 def test_an_empty_store(tmp_path: Path) -> None:
-    store = ImageStore(tmp_path)
+    store = ImageStore(tmp_path, tmp_path / "manifests")
     assert store.stamp() is None
     assert store.find("x") is None
     assert not store.images()
-    assert store.sizes() == {}
+    assert store.layers(store.images()) == {}
 
 
 def test_finding(tmp_path: Path) -> None:
@@ -273,12 +273,12 @@ def test_damage_is_named(tmp_path: Path) -> None:
         store.images()
 
 
-def test_sizes_add_up_the_layers(tmp_path: Path) -> None:
+def test_an_image_has_its_layer_and_those_below(tmp_path: Path) -> None:
     store = _store(tmp_path, _image("a"), {**_image("b"), "layer": ""})
     (tmp_path / "overlay-layers").mkdir()
     layers = [{"id": "l1", "parent": "l0", "diff-size": 5}, {"id": "l0", "diff-size": 7}]
     (tmp_path / "overlay-layers" / "layers.json").write_text(json.dumps(layers))
-    assert store.sizes() == {"a" * 64: 12, "b" * 64: 0}
+    assert [list(store.layers([image]).items()) for image in store.images()] == [[("l1", 5), ("l0", 7)], []]
 
 
 def test_image_configuration() -> None:

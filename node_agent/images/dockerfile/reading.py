@@ -62,14 +62,13 @@ def instructions(text: str) -> Iterator[Instruction]:
 
 def _continued(line: str, lines: Iterator[str], escape: str) -> tuple[str, str]:
     """A line with those that continue it, as they are and as one (without comments and empty lines)."""
-    raw, joined, more = line, "", True
+    raw, joined = line, ""
     while True:
         bare = line.rstrip()
         more = bare.endswith(escape)
         joined += bare[:-1] if more else bare
         if not more:
             return raw, joined
-        line = ""
         for line in lines:
             raw += line
             if line.strip() and not line.lstrip().startswith("#"):
