@@ -3,19 +3,18 @@
 
 from __future__ import annotations
 
+import errno
 import socket
 import struct
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from node_agent.network.netlink import Message, NetlinkError, Socket, attr, attrs
+from node_agent.network.netlink import NETLINK_NETFILTER, Message, NetlinkError, Socket, attr, attrs
 
-_NETLINK_NETFILTER = 12
 _GET = 1 << 8 | 1
 _DELETE = 1 << 8 | 2
 _ORIGINAL, _REPLY, _FILTER = 0x8001, 0x8002, 0x8019
 _BY_SOURCE, _BY_PROTOCOL = 1 << 0, 1 << 3
-_ENOENT = 2
 _OPEN = range(2, 7)
 """TCP's states (nf_conntrack_tcp.h) from SYN_RECV to LAST_ACK: both sides have heard of each other."""
 _CLOSED_FIRST = 0x04
@@ -44,7 +43,7 @@ class Conntrack:
     """The connection tracking table of the namespace in which this was made."""
 
     def __init__(self) -> None:
-        self._socket = Socket(_NETLINK_NETFILTER)
+        self._socket = Socket(NETLINK_NETFILTER)
 
     def close(self) -> None:
         self._socket.close()
@@ -87,7 +86,7 @@ class Conntrack:
         try:
             answer = self._socket.ask(Message(_GET, 0, body, "look up tracked connection"))
         except NetlinkError as exc:
-            if exc.code == _ENOENT:
+            if exc.code == errno.ENOENT:
                 return None
             raise
         return _connection(answer)
@@ -100,7 +99,7 @@ class Conntrack:
                 0,
                 struct.pack("=BBH", c.family, 0, 0) + c.tuple_attr,
                 "delete tracked connection",
-                (_ENOENT,),
+                (errno.ENOENT,),
             )
             for c in connections
         )

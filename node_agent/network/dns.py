@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from node_agent.network import namespaces
+from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup
 from pyswarm.concurrency import Background, end
@@ -467,7 +468,7 @@ def _endpoint(server: str) -> tuple[str, int, int]:
     if server.count(":") == 1:
         host, _, port = server.partition(":")
         return host, int(port), socket.AF_INET
-    return server, 53, socket.AF_INET6 if ":" in server else socket.AF_INET
+    return server, 53, family_of(server)
 
 
 async def _connect(server: str, kind: int, netns: Path | None) -> socket.socket:

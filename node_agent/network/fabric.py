@@ -463,7 +463,8 @@ class Fabric:
     def _furnish(self, task_id: str, plan: TaskPlan) -> Sockets:
         """In the new namespace: sysctls, resolver sockets, links, addresses and routes."""
         namespaces.write_sysctls(_TASK_SYSCTLS if plan.ipv6 else _TASK_SYSCTLS | _NO_IPV6)
-        resolver_rules.transaction(_RESOLVER_RULES)
+        with contextlib.closing(netlink.Socket(netlink.NETLINK_NETFILTER)) as rules:
+            rules.transaction(_RESOLVER_RULES)
         with contextlib.closing(netlink.Socket()) as inner:
             self._plug(task_id, plan)
             inner.run(task_messages(plan))  # last: addresses mean that the namespace is complete

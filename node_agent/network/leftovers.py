@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from node_agent.network.conntrack import Connection, Conntrack
+from node_agent.network.netlink import family_of
 from node_agent.network.plan.overlay import NetworkPlan
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.resets import Prompter
@@ -79,7 +80,7 @@ class Leftovers:
         targets, self._targets = self._targets, {}
         ports, self._ports = self._ports, set()
         gone, self._gone = sorted(self._gone), set()
-        for family in sorted({_family(key[0]) for key in targets}):
+        for family in sorted({family_of(key[0]) for key in targets}):
             found = fabric.table.connections(_UDP, family)
             fabric.table.delete([c for c in found if _is_stale(targets, c)])
         if ports:
@@ -89,7 +90,7 @@ class Leftovers:
 
     def _forget_gone(self, gone: Iterable[str], fabric: Memory, host: Memory) -> None:
         for family in (socket.AF_INET, socket.AF_INET6):
-            addresses = {address for address in gone if _family(address) == family}
+            addresses = {address for address in gone if family_of(address) == family}
             found = _answered_by(fabric.table, family, addresses) if addresses else []
             fabric.table.delete(found)
             for connection in found:
@@ -108,10 +109,6 @@ def _reset(connection: Connection, fabric: Memory, host: Memory) -> None:
     outer = host.table.behind(connection)
     item, memory = (outer, host) if outer is not None else (connection, fabric)
     memory.prompter.prompt((item.source, item.source_port), (item.destination, item.destination_port))
-
-
-def _family(address: str) -> int:
-    return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
 def _changed_targets(old: Known, new: Known) -> dict[tuple[str, int], frozenset[str]]:

@@ -20,17 +20,18 @@ from typing import NamedTuple
 from pyswarm.errors import PyswarmError
 
 _NETLINK_ROUTE = 0
-SOL_NETLINK = 270
-NETLINK_CAP_ACK = 10
+NETLINK_NETFILTER = 12
+_SOL_NETLINK = 270
+_NETLINK_CAP_ACK = 10
 _NETLINK_EXT_ACK = 11
 
-NLM_F_REQUEST = 1
-NLM_F_ACK = 4
+_NLM_F_REQUEST = 1
+_NLM_F_ACK = 4
 _NLM_F_DUMP = 0x300
 _NLM_F_DUMP_INTR = 0x10
 NLM_F_EXCL = 0x200
 NLM_F_CREATE = 0x400
-NLMSG_ERROR = 2
+_NLMSG_ERROR = 2
 _NLMSG_DONE = 3
 _NLM_F_CAPPED = 0x100
 
@@ -49,8 +50,10 @@ _BATCH = 64
 """Messages a send: their acknowledgements have to fit the socket's receive buffer."""
 
 _DUMP_TRIES = 10
+_NFT_BEGIN, _NFT_END = 16, 17
+_NFT_SUBSYSTEM = struct.pack("!BBH", socket.AF_UNSPEC, 0, 10)
 
-HEADER = struct.Struct("=IHHII")
+_HEADER = struct.Struct("=IHHII")
 LINK = struct.Struct("=BBHiII")
 ADDR = struct.Struct("=BBBBI")
 ROUTE = struct.Struct("=BBBBBBBBI")
@@ -100,10 +103,6 @@ def mac_bytes(mac: str) -> bytes:
     return bytes.fromhex(mac.replace(":", ""))
 
 
-def mac_text(data: bytes) -> str:
-    return ":".join(f"{byte:02x}" for byte in data)
-
-
 def family_of(address: str) -> int:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
 
@@ -134,8 +133,8 @@ class Socket:
         self._lock = threading.Lock()
         self._sequence = 0
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
-        self._socket.setsockopt(SOL_NETLINK, NETLINK_CAP_ACK, 1)
-        self._socket.setsockopt(SOL_NETLINK, _NETLINK_EXT_ACK, 1)
+        self._socket.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
+        self._socket.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("@ll", 20, 0))
         self._socket.bind((0, 0))
 
@@ -153,27 +152,43 @@ class Socket:
         if failure is not None:
             raise failure
 
+    def _request(self, kind: int, flags: int, body: bytes) -> bytes:
+        """A message with the next sequence number."""
+        self._sequence += 1
+        return _HEADER.pack(16 + len(body), kind, flags | _NLM_F_REQUEST, self._sequence, 0) + body
+
     def _run_batch(self, batch: Sequence[Message]) -> NetlinkError | None:
         first = self._sequence + 1
-        self._sequence += len(batch)
-        parts: list[bytes] = []
-        for offset, message in enumerate(batch):
-            flags = message.flags | NLM_F_REQUEST | NLM_F_ACK
-            parts.append(HEADER.pack(16 + len(message.body), message.type, flags, first + offset, 0))
-            parts.append(message.body)
-        self._socket.send(b"".join(parts))
+        self._socket.send(b"".join(self._request(m.type, m.flags | _NLM_F_ACK, m.body) for m in batch))
         failure: NetlinkError | None = None
         waiting = len(batch)
         while waiting:
-            for kind, flags, sequence, body in messages_in(self._socket.recv(65536)):
-                if kind != NLMSG_ERROR or not first <= sequence < first + len(batch):
+            for kind, flags, sequence, body in _messages_in(self._socket.recv(65536)):
+                if kind != _NLMSG_ERROR or not first <= sequence < first + len(batch):
                     continue
                 waiting -= 1
-                code = -int(struct.unpack_from("=i", body)[0])
+                code = _errno(body)
                 message = batch[sequence - first]
                 if code and code not in message.tolerate and failure is None:
                     failure = NetlinkError(code, _ext_ack(flags, body), message.what)
         return failure
+
+    def transaction(self, messages: Sequence[Message]) -> None:
+        """Have nftables do all of the messages, or none; for a socket of NETLINK_NETFILTER."""
+        with self._lock:
+            parts = [self._request(_NFT_BEGIN, 0, _NFT_SUBSYSTEM)]
+            first = self._sequence + 1
+            parts += [self._request(m.type, m.flags | _NLM_F_ACK, m.body) for m in messages]
+            parts.append(self._request(_NFT_END, 0, _NFT_SUBSYSTEM))
+            self._socket.send(b"".join(parts))
+            waiting = len(messages)
+            while waiting:
+                for kind, _flags, sequence, body in _messages_in(self._socket.recv(65536)):
+                    if kind != _NLMSG_ERROR:
+                        continue
+                    waiting -= 1
+                    if code := _errno(body):
+                        raise NetlinkError(code, "", messages[max(sequence - first, 0)].what)
 
     def dump(self, kind: int, body: bytes) -> list[bytes]:
         """Everything of one kind: the bodies of the answers. Asked again when it changed meanwhile: the kernel
@@ -189,35 +204,28 @@ class Socket:
     def _dump_once(self, kind: int, body: bytes) -> tuple[list[bytes], bool]:
         answers: list[bytes] = []
         torn = False
-        self._sequence += 1
-        expected = self._sequence
-        head = HEADER.pack(16 + len(body), kind, NLM_F_REQUEST | _NLM_F_DUMP, expected, 0)
-        self._socket.send(head + body)
+        self._socket.send(self._request(kind, _NLM_F_DUMP, body))
         while True:
-            for answer, flags, sequence, payload in messages_in(self._socket.recv(262144)):
-                if sequence != expected:
+            for answer, flags, sequence, payload in _messages_in(self._socket.recv(262144)):
+                if sequence != self._sequence:
                     continue
                 torn = torn or bool(flags & _NLM_F_DUMP_INTR)
                 if answer == _NLMSG_DONE:
                     return answers, torn
-                if answer == NLMSG_ERROR:
-                    code = -int(struct.unpack_from("=i", payload)[0])
-                    raise NetlinkError(code, _ext_ack(flags, payload), f"dump {kind}")
+                if answer == _NLMSG_ERROR:
+                    raise NetlinkError(_errno(payload), _ext_ack(flags, payload), f"dump {kind}")
                 answers.append(payload)
 
     def ask(self, message: Message) -> bytes:
         """The body of the one answer to a message."""
         with self._lock:
-            self._sequence += 1
-            head = HEADER.pack(16 + len(message.body), message.type, NLM_F_REQUEST, self._sequence, 0)
-            self._socket.send(head + message.body)
+            self._socket.send(self._request(message.type, 0, message.body))
             while True:
-                for kind, flags, sequence, body in messages_in(self._socket.recv(65536)):
+                for kind, flags, sequence, body in _messages_in(self._socket.recv(65536)):
                     if sequence != self._sequence:
                         continue
-                    if kind == NLMSG_ERROR:
-                        code = -int(struct.unpack_from("=i", body)[0])
-                        raise NetlinkError(code, _ext_ack(flags, body), message.what)
+                    if kind == _NLMSG_ERROR:
+                        raise NetlinkError(_errno(body), _ext_ack(flags, body), message.what)
                     return body
 
     def links(self) -> list[Link]:
@@ -253,7 +261,7 @@ class Socket:
             _family, _, _, index, state, _flags, _type = NEIGH.unpack_from(body)
             parts = dict(attrs(body, NEIGH.size))
             if state & NUD_PERMANENT and len(parts.get(2, b"")) == 6:
-                found.append((index, str(ipaddress.ip_address(parts[1])), mac_text(parts[2])))
+                found.append((index, str(ipaddress.ip_address(parts[1])), parts[2].hex(":")))
         return found
 
     def forwards(self) -> list[tuple[int, str, str]]:
@@ -263,7 +271,7 @@ class Socket:
             _family, _, _, index, _state, _flags, _type = NEIGH.unpack_from(body)
             parts = dict(attrs(body, NEIGH.size))
             if 1 in parts and 2 in parts:
-                found.append((index, mac_text(parts[2]), str(ipaddress.ip_address(parts[1]))))
+                found.append((index, parts[2].hex(":"), str(ipaddress.ip_address(parts[1]))))
         return found
 
     def marks(self) -> list[tuple[int, int]]:
@@ -276,15 +284,20 @@ class Socket:
         return found
 
 
-def messages_in(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
+def _messages_in(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
     """(type, flags, sequence, body) of each message in what was received."""
     offset = 0
     while offset + 16 <= len(data):
-        size, kind, flags, sequence, _pid = HEADER.unpack_from(data, offset)
+        size, kind, flags, sequence, _pid = _HEADER.unpack_from(data, offset)
         if size < 16:
             return
         yield kind, flags, sequence, data[offset + 16 : offset + size]
         offset += (size + 3) & ~3
+
+
+def _errno(body: bytes) -> int:
+    """Of an acknowledgement; 0 when the message was done."""
+    return -int(struct.unpack_from("=i", body)[0])
 
 
 def _ext_ack(flags: int, body: bytes) -> str:
@@ -308,7 +321,7 @@ def _link(body: bytes) -> Link:
         index=index,
         name=parts.get(3, b"").rstrip(b"\0").decode(),
         mtu=struct.unpack("=I", parts[4])[0] if 4 in parts else 0,
-        mac=mac_text(parts.get(1, b"")),
+        mac=parts.get(1, b"").hex(":"),
         up=bool(flags & IFF_UP),
         master=struct.unpack("=I", parts[10])[0] if 10 in parts else 0,
         kind=info.get(1, b"").rstrip(b"\0").decode(),

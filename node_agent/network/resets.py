@@ -12,6 +12,8 @@ import secrets
 import socket
 import struct
 
+from node_agent.network.netlink import family_of
+
 MARK = 0x707377
 """Firewall mark of these packets, which connection tracking is not to see: it would take them for a new connection
 in the other direction. Read as an address it is in 0.0.0.0/8, so it stands for no node."""
@@ -37,7 +39,7 @@ class Prompter:
 
     def prompt(self, client: tuple[str, int], server: tuple[str, int]) -> None:
         """Have the client say what it expects of the server. Nothing happens where there is no way to it."""
-        family = socket.AF_INET6 if ":" in client[0] else socket.AF_INET
+        family = family_of(client[0])
         if item := self._sockets.get(family):
             with contextlib.suppress(OSError):
                 item.sendto(syn(server, client), (client[0], 0))
@@ -45,7 +47,7 @@ class Prompter:
 
 def syn(source: tuple[str, int], destination: tuple[str, int]) -> bytes:
     """An IP packet with the first segment of a connection, its headers whole."""
-    family = socket.AF_INET6 if ":" in source[0] else socket.AF_INET
+    family = family_of(source[0])
     ends = socket.inet_pton(family, source[0]) + socket.inet_pton(family, destination[0])
     number = secrets.randbits(32)
     segment = struct.pack("!HHIIBBHHH", source[1], destination[1], number, 0, 5 << 4, _SYN, 1024, 0, 0)

@@ -4,26 +4,10 @@ from __future__ import annotations
 
 import socket
 import struct
-from collections.abc import Sequence
 
-from node_agent.network.netlink import (
-    HEADER,
-    NETLINK_CAP_ACK,
-    NLM_F_ACK,
-    NLM_F_CREATE,
-    NLM_F_REQUEST,
-    NLMSG_ERROR,
-    SOL_NETLINK,
-    Message,
-    NetlinkError,
-    attr,
-    messages_in,
-)
-
-_NETLINK_NETFILTER = 12
+from node_agent.network.netlink import NLM_F_CREATE, Message, attr
 
 _NFT_TABLE, _NFT_CHAIN, _NFT_RULE = 10 << 8 | 0, 10 << 8 | 3, 10 << 8 | 6
-_BATCH_BEGIN, _BATCH_END = 16, 17
 _HOOK_OUTPUT = 3
 _PROTOCOLS = ((socket.IPPROTO_UDP, 6), (socket.IPPROTO_TCP, 16))
 """Protocol, and where its header has the checksum."""
@@ -91,27 +75,3 @@ def _be32(value: int) -> bytes:
 
 def _nft_message(kind: int, body: bytes, what: str) -> Message:
     return Message(kind, NLM_F_CREATE, struct.pack("=BBH", socket.AF_INET, 0, 0) + body, f"add {what}")
-
-
-def transaction(messages: Sequence[Message]) -> None:
-    """Have nftables do all of the messages, or none, in the calling thread's namespace."""
-    item = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _NETLINK_NETFILTER)
-    with item:
-        item.setsockopt(SOL_NETLINK, NETLINK_CAP_ACK, 1)
-        item.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("@ll", 20, 0))
-        item.bind((0, 0))
-        edge = struct.pack("=BB", socket.AF_UNSPEC, 0) + struct.pack("!H", 10)
-        parts = [HEADER.pack(20, _BATCH_BEGIN, NLM_F_REQUEST, 0, 0) + edge]
-        for sequence, message in enumerate(messages, 1):
-            flags = message.flags | NLM_F_REQUEST | NLM_F_ACK
-            parts.append(HEADER.pack(16 + len(message.body), message.type, flags, sequence, 0) + message.body)
-        parts.append(HEADER.pack(20, _BATCH_END, NLM_F_REQUEST, len(messages) + 1, 0) + edge)
-        item.send(b"".join(parts))
-        waiting = len(messages)
-        while waiting:
-            for kind, _flags, sequence, body in messages_in(item.recv(65536)):
-                if kind != NLMSG_ERROR:
-                    continue
-                waiting -= 1
-                if code := -int(struct.unpack_from("=i", body)[0]):
-                    raise NetlinkError(code, "", messages[max(sequence, 1) - 1].what)

@@ -230,9 +230,7 @@ class Tunnel:
 
     def _check_port(self) -> None:
         """wireguard-go says it to its log alone."""
-        with socket.socket(
-            socket.AF_INET6 if ":" in self._addr else socket.AF_INET, socket.SOCK_DGRAM
-        ) as item:
+        with socket.socket(netlink.family_of(self._addr), socket.SOCK_DGRAM) as item:
             try:
                 item.bind(("", self._port))
             except OSError as exc:

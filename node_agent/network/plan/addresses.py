@@ -53,7 +53,7 @@ def node_key(addr: str) -> int:
 @lru_cache(maxsize=4096)
 def node_mac(addr: str) -> str:
     """MAC of the bridges on the node with this VXLAN endpoint: known everywhere, no exchange needed."""
-    return _mac(b"\x02\x43" + node_key(addr).to_bytes(4, "big"))
+    return (b"\x02\x43" + node_key(addr).to_bytes(4, "big")).hex(":")
 
 
 @lru_cache(maxsize=16384)
@@ -61,12 +61,8 @@ def task_mac(address: str) -> str:
     """MAC of an interface from its first address, as Docker derives it: 02:42 and the IPv4 address."""
     parsed = ipaddress.ip_address(address.partition("/")[0])
     if isinstance(parsed, ipaddress.IPv4Address):
-        return _mac(b"\x02\x42" + parsed.packed)
-    return _mac(b"\x02\x42" + hashlib.sha256(parsed.packed).digest()[:4])
-
-
-def _mac(data: bytes) -> str:
-    return ":".join(f"{byte:02x}" for byte in data)
+        return (b"\x02\x42" + parsed.packed).hex(":")
+    return (b"\x02\x42" + hashlib.sha256(parsed.packed).digest()[:4]).hex(":")
 
 
 def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, str]:
