@@ -95,7 +95,7 @@ class _Inside:
         self.route = netlink.Socket()
         self.nft = nft.Nft()
         self.memory = Memory()
-        self.descriptor = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        self.descriptor = os.open(namespaces.CURRENT, os.O_RDONLY | os.O_CLOEXEC)
 
     def close(self) -> None:
         self.route.close()
@@ -474,8 +474,7 @@ class Fabric:
         """One veth per interface, from the fabric into the calling thread's namespace."""
         if not plan.interfaces:
             return
-        descriptor = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        try:
+        with namespaces.opened(namespaces.CURRENT) as descriptor:
             pairs = [
                 message
                 for position, interface in enumerate(plan.interfaces)
@@ -491,8 +490,6 @@ class Fabric:
                 names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
                 self._inside.route.run(link_messages.link_delete(name=name) for name in names)
                 self._inside.route.run(pairs)
-        finally:
-            os.close(descriptor)
 
     def reconnect(
         self,
@@ -516,14 +513,11 @@ class Fabric:
             with contextlib.closing(netlink.Socket()) as inner:
                 stray = [link for link in inner.links() if link.kind in MODES and link.name not in staying]
                 inner.run(link_messages.link_delete(index=link.index) for link in stray)
-            descriptor = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-            try:
+            with namespaces.opened(namespaces.CURRENT) as descriptor:
                 self._host.join_lans(new.values(), descriptor)
                 for position, link in sorted(new.items()):
                     if link.lan is None:
                         self._inside.route.run(task_veth(task_id, position, link, descriptor))
-            finally:
-                os.close(descriptor)
             # The kernel numbers links as it likes in a namespace that has had others.
             fresh = [replace(link, index=socket.if_nametoindex(link.name)) for link in new.values()]
             with contextlib.closing(netlink.Socket()) as inner:

@@ -10,12 +10,14 @@ import contextlib
 import ctypes
 import os
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Generator, Mapping
 from pathlib import Path
 from typing import TypeVar
 
 from pyswarm.errors import Fatal
 
+CURRENT = Path("/proc/thread-self/ns/net")
+"""The namespace that the calling thread is in."""
 _CLONE_NEWNET = 0x40000000
 _MS_BIND = 0x1000
 _MNT_DETACH = 2
@@ -75,15 +77,22 @@ def create(path: Path, work: Callable[[], T]) -> T:
         raise
 
 
+@contextlib.contextmanager
+def opened(path: Path) -> Generator[int]:
+    """A descriptor of the namespace held by `path`, for the time of the block."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
 def inside(path: Path, work: Callable[[], T]) -> T:
     """Run `work` in the namespace held by `path`."""
 
     def enter() -> None:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
+        with opened(path) as descriptor:
             _check(_libc.setns(descriptor, _CLONE_NEWNET), f"setns {path}")
-        finally:
-            os.close(descriptor)
 
     return _run_apart(enter, work)
 

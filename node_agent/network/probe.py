@@ -6,7 +6,6 @@ a namespace of its own, asks the others over it, and answers them. Nothing of it
 
 from __future__ import annotations
 
-import os
 import select
 import socket
 import struct
@@ -87,8 +86,7 @@ def _connect(
     host: netlink.Socket, route: netlink.Socket, path: Path, here: Here, peers: Sequence[Peer]
 ) -> None:
     bridge, vxlan, mtu = 1 << 20, (1 << 20) + 1, here.mtu - OVERHEAD
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
+    with namespaces.opened(path) as descriptor:
         device = link_messages.vxlan(
             "vxprobe",
             index=vxlan,
@@ -100,8 +98,6 @@ def _connect(
             mac=_mac(here.number, 1),
         )
         host.run([device])
-    finally:
-        os.close(descriptor)
     route.run(
         [
             link_messages.bridge("brprobe", index=bridge, mac=_mac(here.number), mtu=mtu),

@@ -23,7 +23,6 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from node_agent.network import link_messages, namespaces, netlink, route_messages
@@ -89,8 +88,7 @@ def _new_key() -> str:
 def _public(key: str) -> str:
     """Raises ValueError for what is no private key."""
     public = X25519PrivateKey.from_private_bytes(base64.b64decode(key, validate=True)).public_key()
-    raw = public.public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
-    return base64.b64encode(raw).decode()
+    return base64.b64encode(public.public_bytes_raw()).decode()
 
 
 def missing() -> MissingProgram | None:
@@ -219,14 +217,12 @@ class Tunnel:
             if exc.code != errno.EOPNOTSUPP:
                 raise
             self._start_program()
-        descriptor = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            host.run([link_messages.link_move(self._device, descriptor)])
-        except netlink.NetlinkError:
-            host.run([link_messages.link_delete(name=self._device)])
-            raise
-        finally:
-            os.close(descriptor)
+        with namespaces.opened(self._path) as descriptor:
+            try:
+                host.run([link_messages.link_move(self._device, descriptor)])
+            except netlink.NetlinkError:
+                host.run([link_messages.link_delete(name=self._device)])
+                raise
 
     def _check_port(self) -> None:
         """wireguard-go says it to its log alone."""
