@@ -190,6 +190,17 @@ def answer(query: Query, zones: Sequence[Zone], turn: int, limit: int, stack: st
     return None
 
 
+class Sockets(NamedTuple):
+    """A task's resolver sockets."""
+
+    udp: socket.socket
+    tcp: socket.socket
+
+    def close(self) -> None:
+        self.udp.close()
+        self.tcp.close()
+
+
 @dataclass(slots=True)
 class Client:
     """One task's resolver: what it may ask and where its other questions go."""
@@ -229,9 +240,9 @@ class Known(NamedTuple):
     """Without the id; the same addresses, each of them first once."""
 
 
-def open_sockets() -> tuple[socket.socket, socket.socket]:
+def open_sockets() -> Sockets:
     """UDP and TCP socket of the resolver in the calling thread's namespace, whose loopback is up: at a port
-    that `netlink.resolver_rules` make 127.0.0.11:53, so that port 53 is free for the task.
+    that `resolver_rules` make 127.0.0.11:53, so that port 53 is free for the task.
 
     (Bound before that, by IP_FREEBIND, the UDP socket would answer from 127.0.0.1 and no stub resolver with a
     connected socket would hear it.)
@@ -249,7 +260,7 @@ def open_sockets() -> tuple[socket.socket, socket.socket]:
         for item in opened:
             item.close()
         raise
-    return opened[0], opened[1]
+    return Sockets(*opened)
 
 
 class DnsServer:

@@ -8,13 +8,14 @@ is there and goes on from it.
 from __future__ import annotations
 
 import contextlib
+import errno
 import ipaddress
 import logging
 import os
 import socket
 import threading
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 from node_agent.network import dns, link_messages, namespaces, netlink, nft, resolver_rules, route_messages
@@ -74,18 +75,6 @@ _TASK_SYSCTLS = {
 _RESOLVER_RULES = resolver_rules.resolver_rules(RESOLVER, dns.RESOLVER_PORT)
 _NO_IPV6 = {"net/ipv6/conf/default/disable_ipv6": "1"}
 """For links that are made later: the loopback keeps ::1."""
-
-
-@dataclass(frozen=True, slots=True)
-class Sockets:
-    """A task's resolver sockets."""
-
-    udp: socket.socket
-    tcp: socket.socket
-
-    def close(self) -> None:
-        self.udp.close()
-        self.tcp.close()
 
 
 class _Inside:
@@ -451,16 +440,16 @@ class Fabric:
 
     # -------------------------------------------------------------------------------------------- tasks
 
-    def attach(self, task_id: str, path: Path, plan: TaskPlan) -> Sockets:
+    def attach(self, task_id: str, path: Path, plan: TaskPlan) -> dns.Sockets:
         """Make the task's namespace with all that is in it. Nothing is left behind by a failure."""
         if namespaces.held(path):
-            sockets = self._resume(task_id, path, plan)
+            sockets = self._resume(path, plan)
             if sockets is not None:
                 return sockets
             namespaces.drop(path)
         return namespaces.create(path, lambda: self._furnish(task_id, plan))
 
-    def _furnish(self, task_id: str, plan: TaskPlan) -> Sockets:
+    def _furnish(self, task_id: str, plan: TaskPlan) -> dns.Sockets:
         """In the new namespace: sysctls, resolver sockets, links, addresses and routes."""
         namespaces.write_sysctls(_TASK_SYSCTLS if plan.ipv6 else _TASK_SYSCTLS | _NO_IPV6)
         with contextlib.closing(netlink.Socket(netlink.NETLINK_NETFILTER)) as rules:
@@ -468,7 +457,7 @@ class Fabric:
         with contextlib.closing(netlink.Socket()) as inner:
             self._plug(task_id, plan)
             inner.run(task_messages(plan))  # last: addresses mean that the namespace is complete
-        return Sockets(*dns.open_sockets())
+        return dns.open_sockets()
 
     def _plug(self, task_id: str, plan: TaskPlan) -> None:
         """One veth per interface, from the fabric into the calling thread's namespace."""
@@ -485,7 +474,7 @@ class Fabric:
             try:
                 self._inside.route.run(pairs)
             except netlink.NetlinkError as exc:
-                if exc.code != 17:
+                if exc.code != errno.EEXIST:
                     raise
                 names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
                 self._inside.route.run(link_messages.link_delete(name=name) for name in names)
@@ -534,21 +523,21 @@ class Fabric:
 
         namespaces.inside(path, connect)
 
-    def _resume(self, task_id: str, path: Path, plan: TaskPlan) -> Sockets | None:
+    def _resume(self, path: Path, plan: TaskPlan) -> dns.Sockets | None:
         """The sockets of a namespace that an attach before this one finished; None when it did not."""
 
-        def look() -> Sockets | None:
+        def look() -> dns.Sockets | None:
             with contextlib.closing(netlink.Socket()) as inner:
                 there = {cidr for _, cidr in inner.addresses()}
             if not all(a in there for interface in plan.interfaces for a in interface.addresses):
                 return None
-            return Sockets(*dns.open_sockets())
+            return dns.open_sockets()
 
         return namespaces.inside(path, look)
 
-    def adopt(self, path: Path) -> Sockets:
+    def adopt(self, path: Path) -> dns.Sockets:
         """The resolver's sockets of a running task that a former agent attached."""
-        return namespaces.inside(path, lambda: Sockets(*dns.open_sockets()))
+        return namespaces.inside(path, dns.open_sockets)
 
 
 def _open_inside() -> _Inside:

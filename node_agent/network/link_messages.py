@@ -31,18 +31,10 @@ def _info(kind: str, data: bytes = b"") -> bytes:
     return attr(18, inner)
 
 
-def _new_link(
-    attributes: bytes,
-    *,
-    up: bool,
-    what: str,
-    index: int = 0,
-    create: bool = True,
-    tolerate: tuple[int, ...] = (),
-) -> Message:
+def _new_link(attributes: bytes, *, up: bool, what: str, index: int = 0, create: bool = True) -> Message:
     flags = NLM_F_CREATE | NLM_F_EXCL if create else 0
     state = IFF_UP if up else 0
-    return Message(RTM_NEWLINK, flags, LINK.pack(0, 0, 0, index, state, state) + attributes, what, tolerate)
+    return Message(RTM_NEWLINK, flags, LINK.pack(0, 0, 0, index, state, state) + attributes, what)
 
 
 def bridge(name: str, *, index: int, mac: str, mtu: int) -> Message:
@@ -110,8 +102,6 @@ def veth(
     master: int = 0,
     peer_mac: str = "",
     peer_index: int = 0,
-    mac: str = "",
-    tolerate: tuple[int, ...] = (),
 ) -> Message:
     """A pair: this end (up, under `master`) in the socket's namespace, the peer in `peer_netns`, down: the
     kernel refuses to open it (ENOTCONN) before its other end exists."""
@@ -120,13 +110,9 @@ def veth(
     if peer_mac:
         other += attr(1, mac_bytes(peer_mac))
     body = attr(3, name_bytes(name)) + attr(4, u32(mtu)) + _QUEUES
-    if mac:
-        body += attr(1, mac_bytes(mac))
     if master:
         body += attr(10, u32(master))
-    return _new_link(
-        body + _info("veth", attr(1, other)), up=True, what=f"add veth {name}", tolerate=tolerate
-    )
+    return _new_link(body + _info("veth", attr(1, other)), up=True, what=f"add veth {name}")
 
 
 def lan_link(

@@ -90,7 +90,7 @@ class NetworkManager:
         """Public key of this node's end of encrypted networks, for the managers; "" while WireGuard is missing."""
         self._told: frozenset[str] = frozenset()
         """Networks of the last `apply`; others are kept only for tasks that are still attached."""
-        self._attaching: dict[str, asyncio.Future[tuple[fabric.Sockets, Sequence[BindMount]]]] = {}
+        self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
         """Attachments under way in a thread: they go on when their caller is cancelled."""
         self._adopted = False
         self._repair_interval = repair_interval
@@ -409,10 +409,10 @@ class NetworkManager:
             if reason:
                 raise Unavailable(f"network {network_id} cannot be made on this node: {reason}")
 
-    def _attach(self, task: Task, wanted: interfaces.TaskPlan) -> tuple[fabric.Sockets, Sequence[BindMount]]:
+    def _attach(self, task: Task, wanted: interfaces.TaskPlan) -> tuple[dns.Sockets, Sequence[BindMount]]:
         client = self._dns.client(task.id)
         if client is not None and client.udp is not None and client.tcp is not None:
-            sockets = fabric.Sockets(client.udp.dup(), client.tcp.dup())
+            sockets = dns.Sockets(client.udp.dup(), client.tcp.dup())
         else:
             sockets = self._fabric.attach(task.id, self._paths.netns(task.id), wanted)
         try:
@@ -421,7 +421,7 @@ class NetworkManager:
             sockets.close()
             raise
 
-    def _serve(self, task: Task, sockets: fabric.Sockets, *, forwards: bool | None = None) -> None:
+    def _serve(self, task: Task, sockets: dns.Sockets, *, forwards: bool | None = None) -> None:
         if forwards is None:
             forwards = interfaces.reaches_outside(task, self._tables)
         self._dns.serve(
@@ -533,7 +533,7 @@ def _links(task: Task) -> Mapping[str, str]:
     return {alias: name for name, _, alias in pairs}
 
 
-def _close_unused(job: asyncio.Future[tuple[fabric.Sockets, Sequence[BindMount]]]) -> None:
+def _close_unused(job: asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]) -> None:
     """The sockets of an attachment that nobody waits for any more."""
     if not job.cancelled() and job.exception() is None:
         job.result()[0].close()

@@ -14,7 +14,6 @@ from node_agent.network.netlink import (
     ROUTE,
     RTM_DELADDR,
     RTM_DELNEIGH,
-    RTM_DELROUTE,
     RTM_DELRULE,
     RTM_NEWADDR,
     RTM_NEWNEIGH,
@@ -54,7 +53,6 @@ def route(
     index: int = 0,
     table: int = 254,
     onlink: bool = False,
-    delete: bool = False,
 ) -> Message:
     """A route to `destination` (`default`, `::/0` or CIDR)."""
     family = family_of(gateway or destination)
@@ -72,8 +70,6 @@ def route(
     body += attr(15, u32(table))
     scope = 0 if gateway else 253
     head = ROUTE.pack(family, length, 0, 0, table if table < 256 else 0, 4, scope, 1, 4 if onlink else 0)
-    if delete:
-        return Message(RTM_DELROUTE, 0, head + body, f"delete route {destination} table {table}", (3,))
     what = f"add route {destination} via {gateway or index}"
     return Message(RTM_NEWROUTE, NLM_F_CREATE | _NLM_F_REPLACE, head + body, what)
 

@@ -27,7 +27,6 @@ class Interface:
 
     name: str
     index: int
-    bridge: str
     bridge_index: int
     mac: str
     mtu: int
@@ -116,7 +115,6 @@ def _interface(
     return Interface(
         name="",
         index=0,
-        bridge=plan.bridge,
         bridge_index=plan.index,
         mac=attachment.mac_address or (task_mac(addresses[0]) if addresses else ""),
         mtu=plan.mtu,
@@ -132,7 +130,6 @@ def _local_task(address: str, plans: Mapping[str, NetworkPlan]) -> TaskPlan:
     interface = Interface(
         name="eth0",
         index=2,
-        bridge=plan.bridge,
         bridge_index=plan.index,
         mac=task_mac(address),
         mtu=plan.mtu,

@@ -163,7 +163,7 @@ def plan_network(
         addresses=_bridge_addresses(table),
         routes=frozenset(pool.subnet for pool in network.pools if not pool.gateway and is_v4(pool.subnet)),
         neighbours=_neighbours(table, node, members, ingress),
-        forwards=_forwards(table, node, members, peers),
+        forwards=_forwards(table, node, members),
         peers=peers,
         targets=targets,
         reachable=frozenset(member.address for member in members if not member.lost),
@@ -310,9 +310,7 @@ def _neighbours(
     return frozenset((ip, mac) for ip, mac in found.items() if v6 or is_v4(ip))
 
 
-def _forwards(
-    table: NetworkTable, node: Node, members: Sequence[Member], peers: frozenset[Peer]
-) -> frozenset[tuple[str, str]]:
+def _forwards(table: NetworkTable, node: Node, members: Sequence[Member]) -> frozenset[tuple[str, str]]:
     if not table.network.vni:
         return frozenset()
     remote = [member for member in members if member.node_addr not in ("", node.addr)]
