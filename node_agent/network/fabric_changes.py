@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from node_agent.network import link_messages, netlink, nft, route_messages
 from node_agent.network.host_side import RULE_PRIORITY, TRANSIT_INDEX
-from node_agent.network.leftovers import Known
+from node_agent.network.leftovers import Known, changed_networks
 from node_agent.network.plan.addresses import veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.overlay import NetworkPlan, Peer, sorted_peers
@@ -42,15 +42,10 @@ def bare(plan: NetworkPlan) -> NetworkPlan:
 
 def rule_changes(old: Known, new: Known) -> str:
     """By network, since one has no chain or element in common with another."""
-    nothing = Ruleset()
     parts: list[str] = []
-    for network_id in sorted({*old.networks, *new.networks}):
-        before, after = old.networks.get(network_id), new.networks.get(network_id)
-        if before is not after:
-            was, now = before.rules if before else nothing, after.rules if after else nothing
-            parts.append(nft.change(FAMILY_TABLE, was, now))
-            was, now = before.rules6 if before else nothing, after.rules6 if after else nothing
-            parts.append(nft.change(FAMILY_TABLE6, was, now))
+    for before, after in changed_networks(old, new):
+        parts.append(nft.change(FAMILY_TABLE, before.rules, after.rules))
+        parts.append(nft.change(FAMILY_TABLE6, before.rules6, after.rules6))
     if old.ports is not new.ports:
         parts.append(nft.change(FAMILY_TABLE, old.ports.fabric, new.ports.fabric))
         parts.append(nft.change(FAMILY_TABLE6, old.ports.fabric6, new.ports.fabric6))

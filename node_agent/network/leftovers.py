@@ -8,12 +8,12 @@ anew with its next packet. A TCP connection that was open is reset.
 from __future__ import annotations
 
 import socket
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from node_agent.network.conntrack import Connection, Conntrack
 from node_agent.network.netlink import family_of
-from node_agent.network.plan.overlay import NetworkPlan
+from node_agent.network.plan.overlay import NOTHING, NetworkPlan
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.resets import Prompter
 
@@ -45,6 +45,14 @@ class Known:
     ports: PortPlan = field(default_factory=PortPlan)
 
 
+def changed_networks(old: Known, new: Known) -> Iterator[tuple[NetworkPlan, NetworkPlan]]:
+    """Before and after, of each network that was planned anew, by id; NOTHING where it is not there."""
+    for network_id in sorted({*old.networks, *new.networks}):
+        before, after = old.networks.get(network_id, NOTHING), new.networks.get(network_id, NOTHING)
+        if before is not after:
+            yield before, after
+
+
 class Leftovers:
     """What to look for since the last look."""
 
@@ -67,12 +75,9 @@ class Leftovers:
         self._ports.update(
             port for port in before.keys() | after.keys() if before.get(port) != after.get(port)
         )
-        for network_id in old.networks.keys() | new.networks.keys():
-            was, now = old.networks.get(network_id), new.networks.get(network_id)
-            if was is not now:
-                there = now.reachable if now else frozenset[str]()
-                self._gone |= (was.reachable if was else frozenset[str]()) - there
-                self._gone -= there
+        for was, now in changed_networks(old, new):
+            self._gone |= was.reachable
+            self._gone -= now.reachable
 
     def forget(self, fabric: Memory, host: Memory) -> None:
         """Have the kernel forget all of it. Costs a walk through its whole table (9 ms for 262,144 buckets), so
@@ -113,11 +118,8 @@ def _reset(connection: Connection, fabric: Memory, host: Memory) -> None:
 
 def _changed_targets(old: Known, new: Known) -> dict[tuple[str, int], frozenset[str]]:
     found: dict[tuple[str, int], frozenset[str]] = {}
-    for network_id in sorted({*old.networks, *new.networks}):
-        before, after = old.networks.get(network_id), new.networks.get(network_id)
-        if before is after:
-            continue
-        was, now = before.targets if before else {}, after.targets if after else {}
+    for before, after in changed_networks(old, new):
+        was, now = before.targets, after.targets
         for vip in sorted({*was, *now}):
             if was.get(vip) != now.get(vip):
                 found[vip, 0] = frozenset(now.get(vip, ()))

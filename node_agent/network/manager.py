@@ -73,7 +73,6 @@ class NetworkManager:
         self._gone: dict[str, tuple[str, ...]] = {}
         """By network: addresses that tasks had until lately."""
         self._ingress: tuple[IngressPort, ...] = ()
-        self._ports = published_ports.PortPlan()
         self._tasks: Mapping[str, Task] = {}
         self._claims = PortClaims()
         self._managers = ManagerPorts()
@@ -178,7 +177,6 @@ class NetworkManager:
             self._take_tables(networks, tuple(ingress))
             if not self._adopted:
                 await self._adopt(tasks)
-            await self._plan_ports()
             await self._change()
 
     def _take_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
@@ -192,13 +190,13 @@ class NetworkManager:
             same = known is table or known == table
             if same and not (ingress_changed and table.network.spec.ingress):
                 continue
-            self._take_table(network_id, table, ingress)
+            self._take_table(network_id, table)
 
-    def _take_table(self, network_id: str, table: NetworkTable, ingress: tuple[IngressPort, ...]) -> None:
+    def _take_table(self, network_id: str, table: NetworkTable) -> None:
         """A table that cannot be planned concerns its own tasks alone: they are told why in `attach`."""
         try:
             gone = overlay.gone_addresses(self._tables.get(network_id), table, self._gone.get(network_id, ()))
-            self._plans[network_id] = overlay.plan_network(table, self._fabric.node, ingress, gone)
+            self._plans[network_id] = overlay.plan_network(table, self._fabric.node, self._ingress, gone)
             self._gone[network_id] = gone
             self._zones[network_id] = service_names.zone(table)
             self._tables[network_id] = table
@@ -232,7 +230,7 @@ class NetworkManager:
                 mapping.pop(network_id, None)
         return bool(unused)
 
-    async def _plan_ports(self) -> None:
+    async def _plan_ports(self) -> published_ports.PortPlan:
         """Ports as planned from the ingress table and this node's host-mode ports. An ingress port that another
         program has here is left to it: rules would take away its connections."""
         published = [
@@ -248,27 +246,28 @@ class NetworkManager:
         servers = published_ports.servers6(self._tasks.values(), self._tables, published)
         open6 = await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else ()
         ports = published_ports.plan_ports(ingress, published, self._fabric.node, answers, outgoing, open6)
-        self._ports = keep_from(ports, self._managers)
+        return keep_from(ports, self._managers)
 
     async def guard(self, managers: ManagerPorts) -> None:
         """Close these ports to containers, and those of a former call no more."""
         async with self._changing:
             self._managers = managers
             if self._adopted:  # else the first tables bring it
-                await self._plan_ports()
                 await self._change()
 
     async def _change(self) -> None:
+        """Make the kernel agree with all that is known now. The caller holds `_changing`."""
+        ports = await self._plan_ports()
         plans = {network_id: p for network_id, p in self._plans.items() if network_id and p.lan is None}
-        if self._fabric.agrees(plans, self._ports):
+        if self._fabric.agrees(plans, ports):
             return  # most news are of tasks and names, and a thread has its price
-        failed = await asyncio.to_thread(self._fabric.change, plans, self._ports, self._plugs())
+        failed = await asyncio.to_thread(self._fabric.change, plans, ports, self._plugs())
         for network_id, reason in failed.items():
             if self._kernel_failures.get(network_id) != reason:
                 _log.error("network %s cannot be made on this node: %s", network_id, reason)
         self._kernel_failures = failed
         self._ready = frozenset(plans) - frozenset(failed)
-        await self._relay.serve(published_ports.relayed(self._ports))
+        await self._relay.serve(published_ports.relayed(ports))
         if self._fabric.has_stale and (self._flushing is None or self._flushing.done()):
             self._flushing = self._jobs.start(self._flush(), name="forget stale connections")
         self._watch_tunnel()
@@ -329,7 +328,7 @@ class NetworkManager:
                 _log.warning("task %s: its resolver cannot be served yet: %s", task_id, exc)
                 complete = False
                 continue
-            self._serve(task, sockets)
+            self._serve(task, sockets, forwards=interfaces.reaches_outside(task, self._tables))
         for task_id in sorted(self._attached.tasks):
             if task_id not in tasks:
                 self._attached.forget(task_id)
@@ -367,7 +366,6 @@ class NetworkManager:
         """Open the published ports that other programs have given up meanwhile."""
         if self._claims.some_taken:
             async with self._changing:
-                await self._plan_ports()
                 await self._change()
 
     # -------------------------------------------------------------------------------------------- tasks
@@ -421,9 +419,7 @@ class NetworkManager:
             sockets.close()
             raise
 
-    def _serve(self, task: Task, sockets: dns.Sockets, *, forwards: bool | None = None) -> None:
-        if forwards is None:
-            forwards = interfaces.reaches_outside(task, self._tables)
+    def _serve(self, task: Task, sockets: dns.Sockets, *, forwards: bool) -> None:
         self._dns.serve(
             dns.Client(
                 task_id=task.id,
@@ -472,7 +468,6 @@ class NetworkManager:
         self._attached.remember(task.id, record)
         await asyncio.to_thread(self._write_files, task, wanted)
         async with self._changing:
-            await self._plan_ports()
             await self._change()
 
     async def detach(self, task_id: str) -> None:
@@ -486,7 +481,6 @@ class NetworkManager:
         await asyncio.to_thread(self._drop, task_id)
         if self._drop_unused() or (record is not None and record.ports):
             async with self._changing:
-                await self._plan_ports()
                 await self._change()
 
     def _drop(self, task_id: str) -> None:
@@ -513,7 +507,6 @@ class NetworkManager:
                     task.id, wanted, self._attached.tasks, self._ingress, self._tasks
                 )
                 self._attached.remember(task.id, record)
-            await self._plan_ports()
             await self._change()
             return record.ports
 

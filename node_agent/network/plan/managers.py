@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from node_agent.network.plan.published_ports import PortPlan
-from node_agent.network.plan.rules import Ruleset
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,12 +38,8 @@ def keep_from(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
         there[":" in address].update({f"{address} . {port}": "" for port in managers.ports})
     return replace(
         plan,
-        host=_with(plan.host, own),
-        host6=_with(plan.host6, own),
-        fabric=_with(plan.fabric, there[False]),
-        fabric6=_with(plan.fabric6, there[True]),
+        host=plan.host.with_elements(managers=own),
+        host6=plan.host6.with_elements(managers=own),
+        fabric=plan.fabric.with_elements(managers=there[False]),
+        fabric6=plan.fabric6.with_elements(managers=there[True]),
     )
-
-
-def _with(rules: Ruleset, managers: Mapping[str, str]) -> Ruleset:
-    return replace(rules, elements={**rules.elements, "managers": managers})

@@ -169,24 +169,17 @@ def plan_network(
         reachable=frozenset(member.address for member in members if not member.lost),
         encrypted=network.spec.encrypted,
         tunnel_ends={end.node_addr: end.key for end in table.tunnel_ends},
-        rules6=_with_elements(_services(targets, members, refused, node, name, v4=False), {"egress": egress})
+        rules6=_services(targets, members, refused, node, name, v4=False).with_elements(egress=egress)
         if network.spec.enable_ipv6
         else Ruleset(),
-        rules=_with_elements(
-            services,
-            {
-                "vips": {**services.elements["vips"], **gateways_to_host(name, gateways)},
-                "egress": egress,
-                "ingress": {f'"{name}"': ""} if network.spec.ingress else {},
-                "subnets": {} if network.spec.ingress else _subnets(network, name),
-                "peers": {f'"{name}" . {peer.mac}': f"{peer.mark:#x}" for peer in sorted_peers(peers)},
-            },
+        rules=services.with_elements(
+            vips={**services.elements["vips"], **gateways_to_host(name, gateways)},
+            egress=egress,
+            ingress={f'"{name}"': ""} if network.spec.ingress else {},
+            subnets={} if network.spec.ingress else _subnets(network, name),
+            peers={f'"{name}" . {peer.mac}': f"{peer.mark:#x}" for peer in sorted_peers(peers)},
         ),
     )
-
-
-def _with_elements(rules: Ruleset, elements: Mapping[str, Mapping[str, str]]) -> Ruleset:
-    return replace(rules, elements={**rules.elements, **elements})
 
 
 def _subnets(network: Network, bridge: str) -> dict[str, str]:

@@ -222,10 +222,8 @@ def published_address(task: Task, tables: Mapping[str, NetworkTable], local_addr
     if not task.networks and local_address:
         return local_address
     way_in = default_route(task, tables, published=True)
-    if way_in is not None:
-        for address in task.networks[way_in].addresses:
-            if is_v4(address):
-                return address.partition("/")[0]
+    if way_in is not None and (own := v4_addresses(task.networks[way_in].addresses)):
+        return own[0]
     raise Invalid(
         f"task {task.id}: a port in host mode needs a network that is not internal; "
         "add one to the service, or publish the port in ingress mode"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from pyswarm.specs import ContainerSpec
@@ -12,22 +13,20 @@ RESOLVER = "127.0.0.11"
 def resolv_file(spec: ContainerSpec, host: ResolvConf) -> str:
     """/etc/resolv.conf of a container with the resolver in its namespace: search domains and options are the
     spec's, else the host's; `ndots:0` unless said otherwise. The search domain `.` means none."""
-    search = [domain for domain in spec.dns_search or host.search if domain != "."]
     options = list(spec.dns_options or host.options)
     if not any(option.startswith("ndots:") for option in options):
         options.append("ndots:0")
-    lines = [f"nameserver {RESOLVER}"]
-    if search:
-        lines.append(f"search {' '.join(search)}")
-    lines.append(f"options {' '.join(options)}")
-    return "\n".join(lines) + "\n"
+    return _text((RESOLVER,), spec.dns_search or host.search, options)
 
 
 def host_resolv_file(spec: ContainerSpec, host: ResolvConf) -> str:
     """/etc/resolv.conf of a container in the host's namespace, or without a network."""
     servers = spec.dns_nameservers or host.nameservers
-    search = [domain for domain in spec.dns_search or host.search if domain != "."]
-    options = spec.dns_options or host.options
+    return _text(servers, spec.dns_search or host.search, spec.dns_options or host.options)
+
+
+def _text(servers: Sequence[str], domains: Sequence[str], options: Sequence[str]) -> str:
+    search = [domain for domain in domains if domain != "."]
     lines = [f"nameserver {server}" for server in servers]
     if search:
         lines.append(f"search {' '.join(search)}")

@@ -22,6 +22,10 @@ class Ruleset:
     elements: Mapping[str, Mapping[str, str]] = field(default_factory=dict[str, Mapping[str, str]])
     """Set or map -> key -> value ("" in a set)."""
 
+    def with_elements(self, **elements: Mapping[str, str]) -> Ruleset:
+        """The same with these sets and maps, in place of those that it has of their names."""
+        return Ruleset(chains=self.chains, elements={**self.elements, **elements})
+
 
 def gateways_to_host(bridge: str, gateways: Iterable[str]) -> dict[str, str]:
     return {f'"{bridge}" . {gateway}': f"goto {TO_HOST}" for gateway in gateways}
