@@ -11,12 +11,15 @@ from pathlib import Path
 
 from node_agent.images.library import Library
 from node_agent.images.transfer import Piece, pieces
+from pyswarm.concurrency import Background
 from pyswarm.errors import PyswarmError
 
 
 class Copies:
     def __init__(self, library: Library) -> None:
         self._library = library
+        self._making = Background()
+        """The last who waits for a copy ends its making."""
         self._copies: dict[str, tuple[asyncio.Task[Path], list[object]]] = {}
         """By image id: the copy that is being sent, and those who send it."""
 
@@ -32,7 +35,7 @@ class Copies:
     async def _copy(self, image_id: str) -> AsyncGenerator[Path]:
         """The image as a directory of blobs; those who send it at the same time share one."""
         if image_id not in self._copies:
-            self._copies[image_id] = (asyncio.create_task(self._make_copy(image_id)), [])
+            self._copies[image_id] = (self._making.start(self._make_copy(image_id), "copy an image"), [])
         task, users = self._copies[image_id]
         me = object()
         users.append(me)

@@ -16,17 +16,17 @@ import logging
 import secrets
 import socket
 import struct
-from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import is_
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from node_agent.network import namespaces
 from node_agent.network.netlink import family_of
 from node_agent.network.plan.resolv_conf import RESOLVER
 from node_agent.network.plan.service_names import Zone, linked, lookup, reverse_lookup
-from pyswarm.concurrency import Background, end
+from pyswarm.concurrency import Background
 
 _log = logging.getLogger(__name__)
 
@@ -54,6 +54,9 @@ _BURST = 32
 _MOST_KNOWN, _MOST_TURNS = 256, 16
 """Answers that are kept for each task, and addresses of one."""
 _HEADER = struct.Struct("!HHHHHH")
+
+_Ask = Callable[[str], Awaitable[bytes]]
+"""Puts one query to a server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -356,9 +359,10 @@ class DnsServer:
         own = client.upstream != (HOST,)
         servers = client.upstream if own else self._host_upstream()
         ask = _ask_tcp if tcp else _ask_udp
+        netns = client.netns if own else None
         self._forwarding += 1
         try:
-            answer = await _first(ask(server, data, client.netns if own else None) for server in servers)
+            answer = await _first(servers, lambda server: ask(server, data, netns))
         finally:
             self._forwarding -= 1
         return answer or response(parse(data), SERVFAIL)
@@ -403,21 +407,21 @@ class DnsServer:
                 connection.close()
 
 
-async def _first(questions: Iterable[Coroutine[Any, Any, bytes]]) -> bytes:
-    """The first answer that says something. Each question is begun when those before it failed, or were silent for a
-    while, and all are listened to until the end; b"" when none is answered."""
-    waiting = list(questions)
+async def _first(servers: Iterable[str], ask: _Ask) -> bytes:
+    """The first answer that says something. Each server is asked when those before it failed, or were silent for a
+    while, and all are listened to until the end; b"" when none answers."""
+    waiting, questions = list(servers), Background()
     asked: set[asyncio.Task[bytes]] = set()
     failure = b""
     try:
         async with asyncio.timeout(_PATIENCE):
             while waiting or asked:
                 if waiting:
-                    asked.add(asyncio.create_task(waiting.pop(0)))
+                    asked.add(questions.start(_said(waiting.pop(0), ask)))
                 done, asked = await asyncio.wait(
                     asked, timeout=_NEXT_SERVER if waiting else None, return_when=asyncio.FIRST_COMPLETED
                 )
-                answers = [answer for answer in map(_result, done) if answer]
+                answers = [answer for question in done if (answer := question.result())]
                 good = [answer for answer in answers if answer[3] & 0x0F not in _ELSEWHERE]
                 if good:
                     return good[0]
@@ -425,16 +429,14 @@ async def _first(questions: Iterable[Coroutine[Any, Any, bytes]]) -> bytes:
     except TimeoutError:
         pass
     finally:
-        for question in waiting:
-            question.close()
-        await end(*asked)
+        await questions.end()
     return failure
 
 
-def _result(question: asyncio.Task[bytes]) -> bytes:
+async def _said(server: str, ask: _Ask) -> bytes:
     """b"" for a server that cannot be asked."""
     try:
-        answer = question.result()
+        answer = await ask(server)
     except (OSError, EOFError, ValueError):
         return b""
     return answer if len(answer) >= _HEADER.size else b""

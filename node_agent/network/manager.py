@@ -382,7 +382,7 @@ class NetworkManager:
             self._attached.remember(task.id, record)
         await self._networks_ready(task)
         wanted = interfaces.plan_task(task, self._tables, self._plans, record.local_address)
-        job = asyncio.ensure_future(asyncio.to_thread(self._attach, task, wanted))
+        job = asyncio.get_running_loop().run_in_executor(None, self._attach, task, wanted)
         self._attaching[task.id] = job
         try:
             sockets, mounts = await asyncio.shield(job)

@@ -18,7 +18,7 @@ from collections.abc import Mapping
 from typing import cast
 
 from node_agent.network.carrier import SERVING, Carrier, Target, tell
-from pyswarm.concurrency import end
+from pyswarm.concurrency import Background
 
 _log = logging.getLogger(__name__)
 
@@ -53,6 +53,7 @@ class Relay:
         """When the last connections were taken here."""
         self.carried = 0
         """Connections taken here."""
+        self._jobs = Background()
         self._helping: asyncio.Task[None] | None = None
         self.helper: socket.socket | None = None
         """The way to the process that takes the connections, while there is one."""
@@ -108,7 +109,7 @@ class Relay:
 
     async def close(self) -> None:
         await self.serve({})
-        await end(self._helping)
+        await self._jobs.end()
         if self._carrier is not None:
             await self._carrier.close()
 
@@ -121,7 +122,7 @@ class Relay:
         self.carried += 1
         many = len(self._recent) == MANY and now - self._recent[0] < WITHIN
         if many and (self._helping is None or self._helping.done()):
-            self._helping = asyncio.create_task(self._be_helped(), name="carry many IPv6 clients")
+            self._helping = self._jobs.start(self._be_helped(), name="carry many IPv6 clients")
 
     def _tell_helper(self, port: int, listening: socket.socket | None, target: Target = ("", 0)) -> None:
         if self.helper is None or self._helping is None:
