@@ -41,7 +41,7 @@ from node_agent.runtime.container import UNKNOWN_EXIT, Container, Record, write
 from node_agent.runtime.execs import Command, Exec
 from node_agent.runtime.oci_spec.config import Bundle, build, device_paths
 from node_agent.runtime.oci_spec.context import Json
-from node_agent.runtime.oci_spec.resources import limits
+from node_agent.runtime.oci_spec.resources import disk_paths, limits
 from node_agent.runtime.processes import alive, read_text, start_time
 from node_agent.runtime.programs import OciRuntimes
 from pyswarm.clock import Clock, SystemClock
@@ -224,7 +224,7 @@ class Conmon:
         """Give a container that runs the limits of the task's spec. Raises Invalid with the runtime's own words."""
         container = self._need_running(task.id)
         place = container.bundle / "resources.json"
-        place.write_text(json.dumps(limits(task, self.layout)))
+        place.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
         try:
             code, words = await self._runtimes.run(
                 container.record.runtime, "update", "--resources", str(place), task.id

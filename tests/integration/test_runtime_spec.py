@@ -7,6 +7,7 @@ import ctypes
 import os
 import resource
 import stat
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -429,11 +430,29 @@ async def test_swap_defaults_to_as_much_as_memory(runtime: Conmon, make: Make) -
     assert cgroup_file(runtime.layout, make.paths, task_id, "memory", key) == str(value << 20)
 
 
-async def test_block_io_limits(runtime: Conmon, make: Make) -> None:
+def disk() -> str:
     disks = sorted(p.name for p in Path("/sys/block").iterdir() if Path("/dev", p.name).is_block_device())
     if not disks:
         pytest.fail("this machine has no block device: attach one (losetup)")
-    path = f"/dev/{disks[0]}"
+    return f"/dev/{disks[0]}"
+
+
+@pytest.mark.parametrize("names", ["a device", "a disk"])
+async def test_limits_change_for_a_container_that_names(names: str, runtime: Conmon, make: Make) -> None:
+    if names == "a device":
+        launch = make(devices=(DeviceMapping(path_on_host="/dev/null", path_in_container="/dev/mine"),))
+    else:
+        launch = make(
+            resources=ResourceRequirements(blkio_read_bps=(BlkioDevice(path=disk(), value=1 << 30),))
+        )
+    task_id, spec = await run(runtime, launch), launch.task.spec
+    resources = replace(spec.resources, limits=Resources(pids=33))
+    await runtime.limit(replace(launch.task, spec=replace(spec, resources=resources)))
+    assert cgroup_file(runtime.layout, make.paths, task_id, "pids", "pids.max") == "33"
+
+
+async def test_block_io_limits(runtime: Conmon, make: Make) -> None:
+    path = disk()
     resources = ResourceRequirements(
         blkio_weight=300,
         blkio_read_bps=(BlkioDevice(path=path, value=1 << 20),),

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from node_agent.ports import ImageConfig, Launch
 from node_agent.runtime.cgroups import CgroupLayout
-from node_agent.runtime.oci_spec.context import Context, Host, Json
+from node_agent.runtime.oci_spec.context import Context, DeviceNode, Host, Json
 from node_agent.runtime.oci_spec.devices import device_rules
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
@@ -17,7 +17,11 @@ CPU_PERIOD = 100_000
 
 
 def resources_part(context: Context) -> Json:
-    result: Json = {"devices": device_rules(context)}
+    return {"devices": device_rules(context), **_limits(context)}
+
+
+def _limits(context: Context) -> Json:
+    result: Json = {}
     for name, part in (("cpu", _cpu(context)), ("memory", _memory(context)), ("blockIO", _blkio(context))):
         if part:
             result[name] = part
@@ -27,11 +31,11 @@ def resources_part(context: Context) -> Json:
     return result
 
 
-def limits(task: Task, cgroup: CgroupLayout) -> Json:
-    """What a container that runs may use from now on: the part of `build` that can change meanwhile."""
+def limits(task: Task, cgroup: CgroupLayout, disks: Mapping[str, Sequence[DeviceNode]]) -> Json:
+    """What a container that runs may use from now on: the part of `build` that can change meanwhile. `disks` are
+    what is found at its `disk_paths`."""
     launch = Launch(task=task, image=ImageConfig(id="", digest=""), rootfs=Path())
-    found = resources_part(Context(launch, cgroup, Host(), {}))
-    return {name: part for name, part in found.items() if name != "devices"}
+    return _limits(Context(launch, cgroup, Host(), disks))
 
 
 def disk_paths(task: Task) -> list[str]:
