@@ -133,3 +133,9 @@ def test_nothing_is_asked_for_stages_that_are_not_built():
     )
     assert written(text, {}).questions == [Contents("", "t"), Contents("tools", stage=True)]
     assert written(text, {}, "test").questions == [Contents("", "u")]
+
+
+def test_a_here_document_need_not_be_utf_8() -> None:
+    text = b"FROM a\nCOPY <<EOF /b\ncaf\xe9\nEOF\n".decode(errors="surrogateescape")
+    (content,) = written(text, {}).files.values()
+    assert content.encode(errors="surrogateescape") == b"caf\xe9\n"

@@ -138,7 +138,7 @@ def _copy(each: Instruction, known: Stages, files: dict[str, str]) -> str:
 
 def _file(name: str, text: str, files: dict[str, str]) -> str:
     """The path of a file with that text; it changes with it, so that buildah's cache notices."""
-    path = f"{hashlib.sha256(text.encode()).hexdigest()[:16]}/{name}"
+    path = f"{hashlib.sha256(text.encode(errors='surrogateescape')).hexdigest()[:16]}/{name}"
     files[path] = text
     return path
 
