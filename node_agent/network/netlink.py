@@ -148,7 +148,8 @@ class Socket:
         failure: NetlinkError | None = None
         with self._lock:
             for start in range(0, len(todo), _BATCH):
-                failure = self._run_batch(todo[start : start + _BATCH]) or failure
+                refusal = self._run_batch(todo[start : start + _BATCH])
+                failure = failure or refusal
         if failure is not None:
             raise failure
 

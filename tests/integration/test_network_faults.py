@@ -425,3 +425,17 @@ async def _leave(machine: Machine) -> None:
 def _names() -> set[str]:
     with contextlib.closing(netlink.Socket()) as route:
         return {link.name for link in route.links()}
+
+
+def test_the_first_of_many_refusals_is_told(tmp_path: Path) -> None:
+    """Later ones follow from it."""
+
+    def refused() -> None:
+        with contextlib.closing(netlink.Socket()) as route:
+            route.run(link_messages.link_up(index) for index in range(1000, 1200))
+
+    try:
+        with pytest.raises(netlink.NetlinkError, match="set link 1000 up"):
+            namespaces.create(tmp_path / "empty", refused)
+    finally:
+        namespaces.drop(tmp_path / "empty")
