@@ -10,7 +10,7 @@ import shutil
 import tempfile
 import termios
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from node_agent.ports import Paths
@@ -109,30 +109,29 @@ class Buildah:
         cancelled, buildah is killed. `complain` hears what comes by standard error, `progress` unless it is given; with
         `bars` of the bytes that were copied, too."""
         environment = environment or self.prepare()
-        terminal = _Terminal() if bars else None
-        process = await asyncio.create_subprocess_exec(
-            *self._argv(command, arguments),
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
-            env=environment,
-        )
-        assert process.stdout is not None
-        try:
-            errors = await terminal.output() if terminal is not None else process.stderr
-            assert errors is not None
-            told = complain or progress
-            told = _news(told) if bars and told is not None else told
-            output, complaints = await asyncio.gather(_lines(process.stdout, progress), _lines(errors, told))
-            code = await process.wait()
-        except BaseException:
-            with suppress(ProcessLookupError):
-                process.kill()
-            await process.wait()
-            raise
-        finally:
-            if terminal is not None:
-                terminal.close()
+        with closing(_Terminal()) if bars else nullcontext() as terminal:
+            process = await asyncio.create_subprocess_exec(
+                *self._argv(command, arguments),
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=terminal.end if terminal is not None else asyncio.subprocess.PIPE,
+                env=environment,
+            )
+            assert process.stdout is not None
+            try:
+                errors = await terminal.output() if terminal is not None else process.stderr
+                assert errors is not None
+                told = complain or progress
+                told = _news(told) if bars and told is not None else told
+                output, complaints = await asyncio.gather(
+                    _lines(process.stdout, progress), _lines(errors, told)
+                )
+                code = await process.wait()
+            except BaseException:
+                with suppress(ProcessLookupError):
+                    process.kill()
+                await process.wait()
+                raise
         if code != 0:
             raise _failure(command, code, complaints)
         return "\n".join(output)

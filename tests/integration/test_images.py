@@ -16,6 +16,7 @@ from node_agent import mounts
 from node_agent.images.auth import Credentials, encode_header
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Said
+from node_agent.images.program import Buildah
 from pyswarm import tmpfs
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
@@ -513,3 +514,13 @@ async def test_import(lab: Lab, images: Images) -> None:
     assert (await images.inspect(bare))["RepoTags"] == []
     with pytest.raises(Invalid, match="no archive of files"):
         await images.take(lab.context / "Dockerfile", Said())
+
+
+async def test_no_terminal_is_left_open_when_buildah_does_not_start(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", str(lab.context))
+    before = set(Path("/proc/self/fd").iterdir())
+    with pytest.raises(MissingProgram):
+        await Buildah(lab.paths, ()).run("version", bars=True)
+    assert set(Path("/proc/self/fd").iterdir()) <= before
