@@ -11,9 +11,9 @@ import click
 from cli.app import connected, current_app
 from cli.completion import complete
 from cli.lazy import GoCommand
+from cli.log_levels import LEVELS, Threshold
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.errors import Invalid
-from pyswarm.log_levels import LEVELS, Threshold
 from pyswarm.log_lines import Prefix, chosen, lines
 from pyswarm.moments import moment
 

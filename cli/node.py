@@ -26,8 +26,8 @@ from cli.table import formatted
 from cli.wording import paragraph
 from engine_api import structs
 from pyswarm.errors import Invalid
+from pyswarm.hindrances import way_out
 from pyswarm.objects import Node
-from pyswarm.waiting import way_out
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

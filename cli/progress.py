@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, TextIO
 
 from pyswarm.clock import Clock
-from pyswarm.convergence import Progress
-from pyswarm.converging import MOST_REASONS, Wait, converged, last_words, reason_of
-from pyswarm.waiting import steady
+from pyswarm.convergence.progress import Progress
+from pyswarm.convergence.wait import MOST_REASONS, Wait, converged, last_words, reason_of
+from pyswarm.hindrances import steady
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

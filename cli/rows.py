@@ -8,8 +8,8 @@ from cli.table import Layout, label_method, row
 from pyswarm import human
 from pyswarm.counts import ServiceCounts
 from pyswarm.gotemplate import Struct
+from pyswarm.hindrances import hindrance
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.waiting import hindrance
 
 SERVICES = Layout(columns=("ID", "Name", "Mode", "Replicas", "Image", "Ports"))
 TASKS = Layout(columns=("ID", "Name", "Image", "Node", "DesiredState", "CurrentState", "Error", "Ports"))

@@ -27,8 +27,8 @@ from cli.table import formatted
 from engine_api import structs
 from pyswarm.errors import Invalid
 from pyswarm.gotemplate import Struct
+from pyswarm.hindrances import way_out
 from pyswarm.objects import Service, TaskState
-from pyswarm.waiting import way_out
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -54,7 +54,7 @@ async def converge(
     if options.get("detach"):
         return
     from cli.progress import wait
-    from pyswarm.converging import Wait
+    from pyswarm.convergence.wait import Wait
 
     what = Wait(
         services=ids,

@@ -71,7 +71,7 @@ async def _of(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
 
 
 async def _show(client: Client, answer: Answer) -> None:
-    from pyswarm.converging import last_lines
+    from pyswarm.convergence.wait import last_lines
 
     first, *more = answer.said
     click.echo(paragraph(f"{answer.about}: {first}", rest="  "))

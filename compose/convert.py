@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, cast
 
-from compose import model, parts, verdict
+from compose import model, parts, refusals
 from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.project import Project
@@ -120,7 +120,7 @@ class _Converter:
         mistaken = self._report.mistaken(2)
         for name, spec in zip(sorted(self._services), services, strict=True):
             if child_path("services", name) not in mistaken:
-                verdict.check_service(name, self._as_run(spec), self._project, self._report)
+                refusals.check_service(name, self._as_run(spec), self._project, self._report)
         networks, external_networks = self._networks()
         volumes, external_volumes = self._volumes()
         secrets = self._file_objects("secret", self._project.secrets)
@@ -613,7 +613,7 @@ class _Converter:
                     outside.add(network.name)
                 continue
             made.append(self._network(key, network))
-            verdict.check_network(key, made[-1], self._project, self._report)
+            refusals.check_network(key, made[-1], self._project, self._report)
         return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _network(self, key: str, network: model.Network) -> NetworkSpec:
@@ -678,11 +678,13 @@ class _Converter:
                 continue
             driver = Driver(name=volume.driver or "local", options=volume.driver_opts)
             if any("{{" in text for text in (name, *volume.driver_opts.values())):
-                verdict.check_volume(key, VolumeSpec(name="each", driver=driver), self._project, self._report)
+                refusals.check_volume(
+                    key, VolumeSpec(name="each", driver=driver), self._project, self._report
+                )
                 continue  # one for each task: nodes make them by what the mounts say
             labels = {**volume.labels, **self._labels}
             made.append(parts.volume(volume.pyswarm, name, labels, driver))
-            verdict.check_volume(key, made[-1], self._project, self._report)
+            refusals.check_volume(key, made[-1], self._project, self._report)
         return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _used(self, kind: Literal["secrets", "configs"]) -> frozenset[str]:

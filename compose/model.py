@@ -1,4 +1,4 @@
-"""All that a Compose file may say: each attribute once, as the shape of its value (see `compose.part`).
+"""All that a Compose file may say: each attribute once, as the shape of its value (see `compose.attributes`).
 
 The tables follow the specification's JSON schema; a test holds the two equal, with the differences listed.
 `x-pyswarm` is what pyswarm adds.
@@ -6,6 +6,7 @@ The tables follow the specification's JSON schema; a test holds the two equal, w
 
 from __future__ import annotations
 
+from compose.attributes import Part, called, given, maybe, need, of
 from compose.forms import (
     ANY_STRINGS,
     BOOL,
@@ -40,7 +41,6 @@ from compose.forms import (
     ports,
     short_or,
 )
-from compose.part import Part, called, given, maybe, need, of
 from compose.shapes import (
     AnyScalarText,
     Bool,

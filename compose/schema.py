@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from compose import model
+from compose.attributes import of
 from compose.errors import Report
 from compose.forms import NAME, NAME_WHAT, STRING_OR_LIST, TEXT, maybe_external
-from compose.part import of
 from compose.shapes import Custom, ListOf, MapOf, Obj, Shape, ShortOrObj
 from compose.tree import Node, child_path, mapping
 

@@ -30,7 +30,7 @@ B = TypeVar("B")
 if TYPE_CHECKING:
 
     class _Value(Generic[T]):
-        """An attribute of a `compose.part.Part` that is a shape stands for a value of type `T`."""
+        """An attribute of a `compose.attributes.Part` that is a shape stands for a value of type `T`."""
 
         @overload
         def __get__(self, instance: None, owner: type[Any]) -> Self: ...

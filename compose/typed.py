@@ -1,7 +1,7 @@
 """Typed values of a project's parts, made when somebody asks for them: most of what only looks at a file never does.
 
-What `compose.part` describes becomes a pydantic model here, which turns canonical forms into values (seconds, bytes,
-modes) and checks them once more.
+What `compose.attributes` describes becomes a pydantic model here, which turns canonical forms into values (seconds,
+bytes, modes) and checks them once more.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ from functools import cache
 from typing import TYPE_CHECKING, Annotated, Any, TypeVar, cast
 
 from compose import shapes
+from compose.attributes import NATURAL, Attribute, Part
 from compose.errors import ComposeErrors, Position, Report
 from compose.forms import Octal
-from compose.part import NATURAL, Attribute, Part
 from compose.shapes import Shape
 from compose.tree import Node, child_path, mapping, plain
 from compose.units import parse_duration

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from pyswarm.waiting import way_out
+from pyswarm.hindrances import way_out
 
 _ADVICE: Sequence[tuple[str, str]] = (
     (

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from pyswarm import human
 from pyswarm.advice import advice
-from pyswarm.convergence import Progress, assess
+from pyswarm.convergence.progress import Progress, assess
+from pyswarm.hindrances import way_out
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
 from pyswarm.tasks import lost
 from pyswarm.up_to_date import Known
 from pyswarm.volume_state import copied_at, failing, on_its_way
-from pyswarm.waiting import way_out
 
 RECENT = 3600.0
 """Seconds for which a service that runs well again is asked after what ended before."""

@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any, cast
 from aiohttp import web
 
 from pyswarm.concurrency import beside, until_first
-from pyswarm.convergence import Progress
-from pyswarm.converging import MOST_REASONS, NotConverged, Wait, converged, last_words, reason_of
+from pyswarm.convergence.progress import Progress
+from pyswarm.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, last_words, reason_of
 from pyswarm.errors import Invalid
 from pyswarm.stacks import action_line, check_name
 from web.call import Call, Route, answer
@@ -255,11 +255,11 @@ class _Latest:
         self.changed = asyncio.Event()
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """See `pyswarm.converging.View`."""
+        """See `pyswarm.convergence.wait.View`."""
         self._say({"services": [_shown(each) for each in found], "waiting": round(waiting)})
 
     def finish(self, found: Sequence[Progress]) -> None:
-        """See `pyswarm.converging.View`."""
+        """See `pyswarm.convergence.wait.View`."""
         self._say({"services": [_shown(each) for each in found], "waiting": 0, "done": last_words(found)})
 
     def _say(self, message: dict[str, Any]) -> None:

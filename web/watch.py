@@ -20,7 +20,7 @@ from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, beside
-from pyswarm.convergence import Progress, assess
+from pyswarm.convergence.progress import Progress, assess
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
 from pyswarm.up_to_date import Known

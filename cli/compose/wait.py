@@ -12,14 +12,14 @@ from cli.compose.session import Scope, say
 from cli.compose.state import Container, container_of, containers, exit_code, of_service, stage, wants
 from cli.removal import heard_of
 from pyswarm import nodes
+from pyswarm.convergence.giving_up import STANDSTILL
 from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.hindrances import steady, waits_for
 from pyswarm.node_commands import Kill
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.patience import STANDSTILL
 from pyswarm.restarts import fails_each_time
 from pyswarm.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.up_to_date import up_to_date
-from pyswarm.waiting import steady, waits_for
 
 PATIENCE = 5.0
 """Seconds after which people are told what is waited for."""

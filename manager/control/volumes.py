@@ -13,9 +13,9 @@ from manager.scheduler.filters import node_reason
 from manager.scheduler.homes import held_up, leaving, roams, spread_out, writers
 from manager.state import View
 from pyswarm.errors import Conflict
+from pyswarm.hindrances import way_out
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
-from pyswarm.waiting import way_out
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:

@@ -20,11 +20,11 @@ from collections.abc import Iterable
 
 from manager.orchestrator.jobs_state import job_complete
 from manager.state import View
+from pyswarm.hindrances import NOT_DEPLOYED
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import Dependency
 from pyswarm.tasks import PAUSED_UPDATE, age_order, is_job, running, slot_key, wanted
 from pyswarm.up_to_date import Matcher
-from pyswarm.waiting import NOT_DEPLOYED
 
 _WORDS = {
     "service_started": "started",

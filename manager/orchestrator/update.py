@@ -31,6 +31,7 @@ from manager.orchestrator.slots import (
     rollout_config,
     succeed,
 )
+from pyswarm.hindrances import FOR_A_PLACE
 from pyswarm.objects import Task, TaskState, UpdateStatus
 from pyswarm.specs import UpdateConfig
 from pyswarm.tasks import (
@@ -43,7 +44,6 @@ from pyswarm.tasks import (
     running_since,
     updating,
 )
-from pyswarm.waiting import FOR_A_PLACE
 
 PROGRESS_DEADLINE = 600.0
 IN_PROGRESS = "update in progress"

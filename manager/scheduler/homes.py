@@ -100,7 +100,7 @@ def leaving(volume: Volume) -> bool:
 
 
 def held_up(view: View, volume: str, node_id: str, reason: str) -> str:
-    """What a task says that cannot go where its volume is. `pyswarm.waiting.way_out` reads it."""
+    """What a task says that cannot go where its volume is. `pyswarm.hindrances.way_out` reads it."""
     record = view.by_name(Volume, volume)
     if not node_id:
         restored = record is not None and record.move is not None and record.move.snapshot

@@ -19,7 +19,7 @@ from manager.planner import Planner, Transaction
 from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View
 from pyswarm.clock import SeededIds
-from pyswarm.convergence import Progress, assess
+from pyswarm.convergence.progress import Progress, assess
 from pyswarm.objects import (
     Cluster,
     Node,

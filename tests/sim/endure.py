@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from pyswarm.constraints import node_matches
-from pyswarm.convergence import assess
+from pyswarm.convergence.giving_up import Patience
+from pyswarm.convergence.progress import assess
 from pyswarm.objects import NodeState, Service, Task, TaskState, alive
-from pyswarm.patience import Patience
 from pyswarm.specs import Dependency
 from pyswarm.up_to_date import Known
 from tests.sim import faults

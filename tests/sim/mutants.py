@@ -31,9 +31,10 @@ from manager.orchestrator import (
 from manager.scheduler import filters, homes, scheduler
 from manager.state import Reconciler, State
 from manager.store import Fence, Store
-from pyswarm import convergence, restarts, up_to_date
+from pyswarm import restarts, up_to_date
 from pyswarm.clock import Clock
 from pyswarm.constraints import node_matches
+from pyswarm.convergence import progress
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus
 from tests.sim import cluster
 from tests.sim.history import Outcome, play
@@ -165,15 +166,15 @@ MUTANTS: dict[str, Bug] = {
     "a cron job does not wait for the run before": _set(cron, "_may_start", _always(True)),
     "a removed service waits for nodes that are down": _set(reaper, "node_lost", _always(False)),
     "a removed network waits for nodes that are down": _set(allocator, "lost", _always(False)),
-    "a command waits for nodes that are down": _set(convergence, "lost", _always(False)),
-    "a command has its own idea of what is up to date": _set(convergence, "Matcher", _Pedant),
+    "a command waits for nodes that are down": _set(progress, "lost", _always(False)),
+    "a command has its own idea of what is up to date": _set(progress, "Matcher", _Pedant),
     "a slot that fits nowhere holds up the update": _set(update, "fits_nowhere", _always(False)),
     "start-first waits for room that the old task has": _set(update, "_make_room", _always(None)),
     "an update stops what nothing can follow": _set(room.Room, "without", _always("")),
     "an update that was paused for want of a place stays so": _set(update, "held_up", _always(False)),
     "a successor waits for nodes that are down": _set(slots, "node_lost", _always(False)),
     "a command waits for nodes that are paused": _set(
-        convergence, "takes_new_tasks", _whatever_its_availability
+        progress, "takes_new_tasks", _whatever_its_availability
     ),
     "a volume waits for the node that it was to move to": _set(moves, "_hopeless", _always("")),
 }

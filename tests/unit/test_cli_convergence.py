@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from cli.progress import _Lines, bar, block
-from pyswarm import convergence
-from pyswarm.convergence import Progress, monitor
+from pyswarm.convergence.progress import Progress, monitor
+from pyswarm.convergence.progress import assess as assess_service
 from pyswarm.objects import (
     JobStatus,
     Node,
@@ -45,7 +45,7 @@ NODES = {id: Node(id=id, description=NodeDescription(hostname=id), status=READY)
 def assess(
     of: Service, tasks: Sequence[Task], now: float, nodes: Mapping[str, Node] = NODES, **more: Any
 ) -> Progress:
-    return convergence.assess(of, tasks, now, Known(dict(nodes), {of.id: of}), **more)
+    return assess_service(of, tasks, now, Known(dict(nodes), {of.id: of}), **more)
 
 
 def moved(node: str, state: NodeState = NodeState.READY, availability: Any = "active") -> dict[str, Node]:

@@ -8,8 +8,8 @@ from typing import cast
 import pytest
 from pydantic import BaseModel, ValidationError
 
+from compose.attributes import Part
 from compose.model import Port, Service, Ulimit, Volume
-from compose.part import Part
 from compose.reference import attributes, written
 from compose.support import SUPPORT
 from compose.typed import model

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from pyswarm.convergence import Progress, monitor
+from pyswarm.convergence.progress import Progress, monitor
 from pyswarm.objects import Service
 from pyswarm.specs import update_config
 from pyswarm.tasks import updating

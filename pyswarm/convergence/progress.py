@@ -15,6 +15,7 @@ from typing import Literal
 
 from pyswarm import human
 from pyswarm.constraints import keeps_tasks, node_matches, takes_new_tasks
+from pyswarm.hindrances import FOR_A_PLACE, NOT_DEPLOYED, waits_for
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.restarts import fails_each_time, followed
 from pyswarm.specs import update_config
@@ -34,7 +35,6 @@ from pyswarm.tasks import (
     wanted,
 )
 from pyswarm.up_to_date import Known, Matcher
-from pyswarm.waiting import FOR_A_PLACE, NOT_DEPLOYED, waits_for
 
 Verdict = Literal["going", "stable", "failed"]
 Needs = Literal["", "turn", "service", "deploy", "place", "repair"]

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Protocol
 from pyswarm.api import LogsRequest
 from pyswarm.clock import Clock
 from pyswarm.concurrency import beside, until_first
-from pyswarm.convergence import Lagging, Progress, assess, monitor
+from pyswarm.convergence.giving_up import Patience
+from pyswarm.convergence.progress import Lagging, Progress, assess, monitor
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task
-from pyswarm.patience import Patience
 from pyswarm.up_to_date import Known
 
 if TYPE_CHECKING:
