@@ -10,9 +10,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from pyswarm import human
-from pyswarm.advice import advice
 from pyswarm.convergence.progress import Progress, assess
-from pyswarm.hindrances import way_out
+from pyswarm.hindrances import advice, way_out
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
 from pyswarm.tasks import lost

@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from pyswarm import explaining
-from pyswarm.advice import advice
 from pyswarm.explaining import Answer, Cluster
+from pyswarm.hindrances import advice
 from pyswarm.objects import (
     Finding,
     NodeState,
