@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 import socket
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -17,12 +17,14 @@ from aiohttp import web
 
 from engine_api.call import Call
 from pyswarm import nodes
-from pyswarm.concurrency import beside, filled, until_first
+from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import PyswarmError
 from pyswarm.node_commands import ReadFiles, WriteFiles
 
 CHUNK = 256 << 10
 """Bytes that are handed on at a time: less wakes the other side too often, more leaves the processor's cache."""
+PIECES = 512
+"""Of one sendmsg(2), which takes 1024."""
 BUFFER = 1 << 20
 """Bytes that a socket holds, so that neither side waits for the other."""
 
@@ -70,10 +72,26 @@ async def write(call: Call, asked: WriteFiles) -> bool:
 
 
 async def _feed(call: Call, coming: asyncio.Future[socket.socket]) -> None:
-    loop = asyncio.get_running_loop()
     with await coming as connection, suppress(ConnectionError):  # it has given up, and the agent says why
-        async for piece in filled(call.request.content, CHUNK):
-            await loop.sock_sendall(connection, piece)
+        pieces: list[bytes] = []
+        size = 0
+        async for piece, _ in call.request.content.iter_chunks():
+            pieces.append(piece)
+            size += len(piece)
+            if size >= CHUNK or len(pieces) >= PIECES:
+                await _send(connection, pieces, size)
+                pieces, size = [], 0
+        await _send(connection, pieces, size)
+
+
+async def _send(connection: socket.socket, pieces: Sequence[bytes], size: int) -> None:
+    """Without joining them, as far as the socket has room."""
+    try:
+        sent = connection.sendmsg(pieces)
+    except BlockingIOError:
+        sent = 0
+    if sent < size:
+        await asyncio.get_running_loop().sock_sendall(connection, memoryview(b"".join(pieces))[sent:])
 
 
 async def _accepted(listening: socket.socket) -> socket.socket:

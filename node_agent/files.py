@@ -9,10 +9,12 @@ import socket
 import sys
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from node_agent import inside
+from node_agent.mounts import open_in_root
 from node_agent.reach import Place, Reach, Target
 from pyswarm.concurrency import ending, filled
 from pyswarm.errors import Conflict, Invalid, named
@@ -32,7 +34,9 @@ class Files:
     async def stat(self, asked: Target, path: str) -> Any:
         """docker's ContainerPathStat of a path. Raises NotFound."""
         async with self._reach.files(asked) as place:
-            return await _answer(_seen(place), "stat", path)
+            if place.mounts:
+                return await _answer(_seen(place), "stat", path)
+            return await asyncio.to_thread(_described, place.root, inside.absolute(path))
 
     async def processes(self, asked: Target) -> Any:
         """A row for each process: see `inside.processes`. Raises Conflict for a container that does not run."""
@@ -99,6 +103,15 @@ class Files:
             except ConnectionError:
                 pass  # it has given up, and says why
             await _ended(process)
+
+
+def _described(root: Path, path: str) -> Any:
+    """Where nothing has to be mounted first, without the time that a process takes: each `docker cp` asks."""
+    try:
+        return inside.describe(path, partial(open_in_root, root))
+    except OSError as error:
+        refused = inside.refusal(error, path)
+        raise named(refused.name, str(refused)) from None
 
 
 def _seen(place: Place) -> dict[str, Any]:

@@ -15,6 +15,7 @@ import bz2
 import ctypes
 import encodings.idna
 import gzip
+import io
 import json
 import lzma
 import os
@@ -25,7 +26,7 @@ import sys
 import tarfile
 import time
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -45,8 +46,9 @@ _KINDS = (
 _FLAGS = ((stat.S_ISUID, 1 << 23), (stat.S_ISGID, 1 << 22), (stat.S_ISVTX, 1 << 20))
 
 
-_WIDE: Mapping[str, Any] = {"bufsize": 1 << 17, "copybufsize": 1 << 17}
-"""Bytes that tarfile reads and writes at a time. It copies them twice, which is cheap in the processor's cache."""
+_PIECE = 1 << 17
+"""Bytes that tarfile reads and writes at a time: so many stay in the processor's cache."""
+_WIDE: Mapping[str, Any] = {"bufsize": _PIECE, "copybufsize": _PIECE}
 
 
 class Refused(Exception):
@@ -55,6 +57,15 @@ class Refused(Exception):
     def __init__(self, name: str, text: str) -> None:
         super().__init__(text)
         self.name = name
+
+
+def refusal(error: Exception, path: str) -> Refused:
+    """What went wrong with a path, as it is told."""
+    if isinstance(error, Refused):
+        return error
+    if isinstance(error, FileNotFoundError):
+        return Refused("NotFound", f"Could not find the file {path} in the container")
+    return Refused("Invalid", f"{path}: {error}")
 
 
 # mount(2), open_tree(2), move_mount(2): the system calls' numbers are the same on every architecture.
@@ -111,10 +122,14 @@ def go_mode(mode: int) -> int:
     return kind | mode & 0o777 | sum(bits for flag, bits in _FLAGS if mode & flag)
 
 
-def describe(path: str) -> dict[str, Any]:
+def describe(path: str, opener: Callable[[str, int], int] = os.open) -> dict[str, Any]:
     """docker's ContainerPathStat."""
-    found = os.lstat(path)
-    link = str(Path(path).readlink()) if stat.S_ISLNK(found.st_mode) else ""
+    descriptor = opener(path, os.O_PATH | os.O_NOFOLLOW)
+    try:
+        found = os.fstat(descriptor)
+        link = os.readlink("", dir_fd=descriptor) if stat.S_ISLNK(found.st_mode) else ""
+    finally:
+        os.close(descriptor)
     if link:
         link = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
     return {
@@ -124,6 +139,11 @@ def describe(path: str) -> dict[str, Any]:
         "mtime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(found.st_mtime)),
         "linkTarget": link,
     }
+
+
+def absolute(path: str) -> str:
+    """A client's path counts from the container's root."""
+    return "/" + path.lstrip("/")
 
 
 def base_name(path: str) -> str:
@@ -147,13 +167,42 @@ _KERNELS = ("dev", "proc", "sys")
 """What is in these directories is no file of the container."""
 
 
+class _Onward(io.BufferedReader):
+    """A stream as a file in which one can go forward. Of a file tarfile hands on what it reads; of a stream it copies
+    each piece twice."""
+
+    def __init__(self, source: Any) -> None:  # Any: whatever has `readinto`
+        super().__init__(source)
+        self._place = 0
+
+    def plain(self) -> bool:
+        """Whether a tar archive comes that is not compressed: by the magic of POSIX's and GNU's headers."""
+        return self.peek(tarfile.BLOCKSIZE)[257:262] == b"ustar"
+
+    def read(self, size: int | None = -1, /) -> bytes:
+        data = super().read(size)
+        self._place += len(data)
+        return data
+
+    def tell(self) -> int:
+        return self._place
+
+    def seek(self, place: int, whence: int = os.SEEK_SET, /) -> int:
+        if whence != os.SEEK_SET or place < self._place:
+            raise tarfile.StreamError("seeking backwards is not allowed")
+        while place > self._place and self.read(min(place - self._place, _PIECE)):
+            pass
+        return self._place
+
+
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
     """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
     if not Path(path).is_dir():
         raise Refused(
             "Invalid" if Path(path).exists() else "NotFound", f"{path} is no directory of the container"
         )
-    with tarfile.open(fileobj=source, mode="r|*", **_WIDE) as tar:
+    stream = _Onward(source)
+    with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
         for member in tar:
             if not keep:
                 member.uid = member.gid = 0
@@ -234,7 +283,7 @@ def _process(pid: int, ticks: int, booted: int) -> list[str]:
 
 
 def main(arguments: Sequence[str]) -> int:
-    place, verb, path = json.loads(arguments[0]), arguments[1], "/" + "".join(arguments[2:3]).lstrip("/")
+    place, verb, path = json.loads(arguments[0]), arguments[1], absolute("".join(arguments[2:3]))
     try:
         enter(place)
         if verb == "stat":
@@ -246,14 +295,10 @@ def main(arguments: Sequence[str]) -> int:
         else:
             sys.stdout.write(json.dumps(processes()))
         return 0
-    except Refused as error:
-        name, text = error.name, str(error)
-    except FileNotFoundError:
-        name, text = "NotFound", f"Could not find the file {path} in the container"
-    except (tarfile.TarError, OSError) as error:
-        name, text = "Invalid", f"{path}: {error}"
-    sys.stderr.write(json.dumps({"name": name, "text": text}))
-    return 1
+    except (Refused, tarfile.TarError, OSError) as error:
+        refused = refusal(error, path)
+        sys.stderr.write(json.dumps({"name": refused.name, "text": str(refused)}))
+        return 1
 
 
 if __name__ == "__main__":

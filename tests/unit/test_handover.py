@@ -106,3 +106,24 @@ async def test_an_agent_that_does_not_come_is_asked_for_messages(
 
     async with served(tmp_path, agent, monkeypatch) as client:
         assert [(await client.get("/")).status, (await client.put("/", data=b"x")).status] == [404, 404]
+
+
+async def test_a_slow_agent_gets_all_of_many_small_pieces(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handover, "BUFFER", 4096)
+    got = b""
+
+    async def agent(path: Path) -> None:
+        nonlocal got
+        reader, writer = await asyncio.open_unix_connection(path)
+        got = await reader.read()
+        writer.close()
+
+    async def pieces() -> AsyncGenerator[bytes]:
+        for start in range(0, len(MUCH), 100):
+            yield MUCH[start : start + 100]
+
+    async with served(tmp_path, agent, monkeypatch) as client:
+        assert (await client.put("/", data=pieces())).status == 200
+    assert got == MUCH

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import io
 import os
+import random
 import stat
 import tarfile
+from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from node_agent import inside
+from node_agent.files import Files
+from node_agent.reach import Target
+from pyswarm.errors import Invalid, NotFound
 
 
 @pytest.mark.parametrize(
@@ -122,3 +128,44 @@ def test_no_file_takes_the_place_of_the_directory_that_it_goes_to(tmp_path: Path
     with pytest.raises((OSError, tarfile.TarError)):
         inside.write(str(tmp_path / "in"), _empty_file(name), keep=True, any_kind=True)
     assert (tmp_path / "in" / "sub").is_dir()
+
+
+def _archive(mode: str, sizes: list[int]) -> bytes:
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode=mode) as tar:
+        for size in sizes:
+            member = tarfile.TarInfo(f"{size}{'-long' * 30}")
+            member.size, member.uid, member.gid = size, os.getuid(), os.getgid()
+            tar.addfile(member, io.BytesIO(random.Random(size).randbytes(size)))
+    return archive.getvalue()
+
+
+@pytest.mark.parametrize("mode", ["w", "w:gz", "w:bz2", "w:xz"])
+def test_files_of_any_length_come_whole(tmp_path: Path, mode: str) -> None:
+    sizes = [0, 1, 511, 512, 513, 300_000]
+    inside.write(str(tmp_path), io.BytesIO(_archive(mode, sizes)), keep=True)
+    found = {int(each.name.partition("-")[0]): each.read_bytes() for each in tmp_path.iterdir()}
+    assert found == {size: random.Random(size).randbytes(size) for size in sizes}
+
+
+def test_an_archive_that_breaks_off_is_an_error(tmp_path: Path) -> None:
+    with pytest.raises(tarfile.ReadError):
+        inside.write(str(tmp_path), io.BytesIO(_archive("w", [300_000])[:200_000]), keep=True)
+
+
+async def test_a_running_container_s_links_lead_nowhere_but_into_it(tmp_path: Path) -> None:
+    root = tmp_path / "root"
+    (root / "etc").mkdir(parents=True)
+    (root / "etc" / "own").write_text("12345")
+    (root / "absolute").symlink_to("/etc")
+    (root / "up").symlink_to("..")
+    (tmp_path / "outside").touch()
+    place = SimpleNamespace(root=root, mounts=())
+    files = Files(SimpleNamespace(files=lambda asked: nullcontext(place)))
+    assert (await files.stat(Target(), "absolute/own"))["size"] == 5
+    assert (await files.stat(Target(), "absolute"))["linkTarget"] == "/etc"
+    for path in ("/absolute/passwd", "/up/outside", "../outside"):
+        with pytest.raises(NotFound, match="Could not find the file /"):
+            await files.stat(Target(), path)
+    with pytest.raises(Invalid, match="Not a directory"):
+        await files.stat(Target(), "/etc/own/below")
