@@ -2,8 +2,8 @@
 `python -m engine_api.main STATE_DIR CONTROL open|locked KIND=FD...`.
 
 `manager.engine_sockets` starts it with the listening sockets: `local` and `far` for the Engine API, `metrics` for
-Prometheus. It asks the manager over its control API, as the command line does, and ends when nobody has been connected
-for a while.
+Prometheus; and with `revision`, a `SharedRevision`. It asks the manager over its control API, as the command line does,
+and ends when nobody has been connected for a while.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from aiohttp import web
 from engine_api.app import HEARD, serving
 from engine_api.call import Backend
 from engine_api.metrics import exporting
+from engine_api.remembered import RememberingStub
 from pyswarm import nodeconfig, telemetry
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
@@ -29,6 +30,7 @@ from pyswarm.errors import Locked, PyswarmError
 from pyswarm.limits import raise_file_limit
 from pyswarm.local_socket import gid_of, lets_in
 from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.revision import SharedRevision
 
 log = logging.getLogger(__name__)
 
@@ -132,20 +134,22 @@ def _tls(config: NodeConfig) -> ssl.SSLContext:
     return context
 
 
-async def serve(config: NodeConfig, control: str, locked: bool, sockets: Mapping[str, socket.socket]) -> None:
+async def serve(config: NodeConfig, control: str, locked: bool, descriptors: Mapping[str, int]) -> None:
     """Serve until nobody comes any more, or SIGTERM."""
-    async with Client(control) as client:
+    stub = RememberingStub(control, SharedRevision(descriptors.get("revision")))
+    sockets = {kind: socket.socket(fileno=each) for kind, each in descriptors.items() if kind != "revision"}
+    async with Client(control, stub=stub) as client:
         await until_terminated(Server(Backend(client, config, SystemClock(), locked), sockets).run())
 
 
 def main(arguments: Sequence[str]) -> int:
-    state, control, lock, *descriptors = arguments
+    state, control, lock, *inherited = arguments
     telemetry.setup("docker", nodeconfig.log_format(Path(state)))
     raise_file_limit()
-    named = (text.partition("=") for text in descriptors)
-    sockets = {kind: socket.socket(fileno=int(descriptor)) for kind, _, descriptor in named}
+    named = (text.partition("=") for text in inherited)
+    descriptors = {kind: int(descriptor) for kind, _, descriptor in named}
     return telemetry.exit_code(
-        lambda: asyncio.run(serve(nodeconfig.load(Path(state)), control, lock == "locked", sockets))
+        lambda: asyncio.run(serve(nodeconfig.load(Path(state)), control, lock == "locked", descriptors))
     )
 
 

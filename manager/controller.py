@@ -81,9 +81,11 @@ class Controller:
         confirm: Callable[[], Awaitable[None]] | None = None,
         set_forward: Callable[[Transaction, float], None] | None = None,
         one_member: Callable[[], bool] = bool,
+        publish: Callable[[int], None] = lambda revision: None,
     ) -> None:
         """`confirm` makes sure that the fence holds still (`Leadership.confirm`). `set_forward` changes what has to
-        last for a while, when the clock has left out so many seconds of it."""
+        last for a while, when the clock has left out so many seconds of it. `publish` is told the revision for which
+        `read_latest` answers from memory alone, and 0 while it does not."""
         self._store = store
         self.state = state
         self._clock = clock
@@ -91,6 +93,7 @@ class Controller:
         self._confirm = confirm
         self._one_member = one_member
         """`Leadership.one_member`"""
+        self._publish = publish
         self._planner = Planner(state, reconcilers)
         self._inbox: deque[_Request[Any]] = deque()
         self._wakeup = asyncio.Event()
@@ -131,12 +134,13 @@ class Controller:
     async def read_latest(self, question: Callable[[View], T]) -> T:
         """As `read`, and linearizable: no other manager had the lead when this was asked, and has written what is not
         known here. A manager that was held up past its lease does not answer from memory. Raises Unavailable."""
-        answer, alone = await self.read(
-            lambda view: (question(view), self._one_member() and _one_manager(view))
-        )
+        answer, alone = await self.read(lambda view: (question(view), self._alone()))
         if self._confirm is not None and not alone:
             await self._confirm()
         return answer
+
+    def _alone(self) -> bool:
+        return self._one_member() and _one_manager(self.state.view)
 
     def observe(self, observer: Observer) -> None:
         self._observers.append(observer)
@@ -171,6 +175,7 @@ class Controller:
                     await asyncio.sleep(UNSETTLED_PAUSE)
         finally:
             self._closed = True
+            self._publish(0)
             self._answer_readers()
             for request in self._inbox:
                 _fail(request, Deposed(NOT_LEADING))
@@ -178,8 +183,11 @@ class Controller:
     async def _exclusively(self, work: Coroutine[None, None, None]) -> None:
         """Hold questions back while `work` has uncommitted changes on the state."""
         self._in_round = True
+        self._publish(0)
         try:
             await work
+            if not self._reload_needed and self._alone():
+                self._publish(self.state.revision)
         finally:
             self._in_round = False
             self._answer_readers()

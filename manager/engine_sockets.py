@@ -11,6 +11,7 @@ from manager.on_demand import serve
 from pyswarm.concurrency import Background
 from pyswarm.local_socket import gid_of, listen
 from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.revision import SharedRevision
 
 log = logging.getLogger(__name__)
 
@@ -20,11 +21,19 @@ BACKLOG = 128
 class EngineSockets:
     """The listeners: the Engine API's local socket, and the addresses for far clients and for Prometheus, if any."""
 
-    def __init__(self, config: NodeConfig, control: str, *, locked: bool = False) -> None:
+    def __init__(
+        self,
+        config: NodeConfig,
+        control: str,
+        *,
+        locked: bool = False,
+        revision: SharedRevision | None = None,
+    ) -> None:
         """`control` is gRPC's name of this manager's control API; `locked` while it waits for its unlock key."""
         self._config = config
         self._control = control
         self._locked = locked
+        self._inherited = {"revision": revision.descriptor} if revision is not None else {}
         self._listening: dict[str, socket.socket] = {}
         """`local`, `far`, `metrics`: as `engine_api.main` knows them."""
         self._serving = Background()
@@ -36,7 +45,8 @@ class EngineSockets:
             self._listen("far", self._config.docker_addr)
             self._listen("metrics", self._config.metrics_addr)
         arguments = (self._config.state_dir, self._control, "locked" if self._locked else "open")
-        self._serving.start(serve("engine_api.main", arguments, self._listening), "serve Docker's clients")
+        serving = serve("engine_api.main", arguments, self._listening, self._inherited)
+        self._serving.start(serving, "serve Docker's clients")
 
     def _listen(self, kind: str, address: str) -> None:
         if not address:

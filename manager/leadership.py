@@ -76,6 +76,8 @@ class LeaderContext:
     """This manager's own, for Docker's clients."""
     may_resign: bool = True
     """Whether this manager leaves the lead to another one when it is to be taken out of the group itself."""
+    publish: Callable[[int], None] = lambda revision: None
+    """See `Controller`."""
 
 
 class ControllerStore:
@@ -126,6 +128,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         leadership.confirm,
         still_down,
         leadership.one_member,
+        context.publish,
     )
     broker = LogBroker(context.ids)
     tracker = timed(Tracker(), {"collect": "assignments", "changed": "assignments"})

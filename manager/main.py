@@ -54,6 +54,7 @@ from pyswarm.limits import keep_threads_at_fork, outlive_lack_of_threads, raise_
 from pyswarm.local_socket import LocalSocket
 from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
 from pyswarm.objects import Cluster, Object
+from pyswarm.revision import SharedRevision
 from pyswarm.rpc import (
     JOIN_OPTIONS,
     SERVER_OPTIONS,
@@ -92,6 +93,7 @@ class Manager:
         self._etcd = etcd or EtcdProcess(etcd_config(config), etcd_tls(config))
         self._store = EtcdStore.connect([self._etcd.config.local_endpoint], self._etcd.tls, seal=self._sealer)
         self._membership = Membership(self._store.client)
+        self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
         self._control = LeaderProxy("Control", self._connect, self._info(), lambda: self._etcd.trouble)
         self._dispatcher = LeaderProxy("Dispatcher", None)
@@ -153,7 +155,7 @@ class Manager:
         inner.mkdir(mode=0o700, exist_ok=True)
         servers = self._servers(inner / "grpc.sock")
         local = LocalSocket(self._config.socket, inner / "grpc.sock", SOCKET_GROUP)
-        engine = EngineSockets(self._config, f"unix:{inner / 'grpc.sock'}")
+        engine = EngineSockets(self._config, f"unix:{inner / 'grpc.sock'}", revision=self._revision)
         page = PageSocket(self._config, f"unix:{inner / 'grpc.sock'}", self._sealer.open)
         self._page = page
         for server in servers:
@@ -367,6 +369,7 @@ class Manager:
             membership=self._membership,
             docker_socket=self._config.docker_socket,
             may_resign=not self._resigned,
+            publish=self._revision.set,
         )
 
     def _info(self) -> ManagerInfo:

@@ -18,11 +18,18 @@ PATIENCE = 5.0
 """Seconds that it has to end."""
 
 
-async def serve(module: str, arguments: Sequence[str], sockets: Mapping[str, socket.socket]) -> None:
-    """`python -m MODULE ARGUMENTS... KIND=FD...`, again and again, until cancelled."""
+async def serve(
+    module: str,
+    arguments: Sequence[str],
+    sockets: Mapping[str, socket.socket],
+    more: Mapping[str, int] | None = None,
+) -> None:
+    """`python -m MODULE ARGUMENTS... KIND=FD...`, again and again, until cancelled. It inherits the listening
+    `sockets`, and `more` descriptors."""
+    descriptors = {kind: listening.fileno() for kind, listening in sockets.items()} | dict(more or {})
     while True:
         await _client_comes(sockets)
-        if await _run(module, arguments, sockets):
+        if await _run(module, arguments, descriptors):
             log.error("%s has failed: the next client starts it again", module)
             await asyncio.sleep(PAUSE)
 
@@ -40,9 +47,8 @@ async def _client_comes(sockets: Mapping[str, socket.socket]) -> None:
             loop.remove_reader(listening)
 
 
-async def _run(module: str, arguments: Sequence[str], sockets: Mapping[str, socket.socket]) -> int:
+async def _run(module: str, arguments: Sequence[str], descriptors: Mapping[str, int]) -> int:
     """Its exit code. It ends with the manager in any case."""
-    descriptors = {kind: listening.fileno() for kind, listening in sockets.items()}
     process = await asyncio.create_subprocess_exec(
         *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", module, *arguments),
         *(f"{kind}={descriptor}" for kind, descriptor in descriptors.items()),

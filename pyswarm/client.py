@@ -134,7 +134,12 @@ class Client:
     """A connection to any manager."""
 
     def __init__(
-        self, target: str, tls: TLS | None = None, timeout: float = 30.0, *, stub: LocalStub | None = None
+        self,
+        target: str,
+        tls: TLS | None = None,
+        timeout: float = 30.0,
+        *,
+        stub: Stub | LocalStub | None = None,
     ) -> None:
         """`stub` carries the calls, if it is given."""
         # `LocalStub` has single calls alone, and who brings one makes no others.

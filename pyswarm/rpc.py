@@ -20,6 +20,7 @@ from collections.abc import (
     Mapping,
     Sequence,
 )
+from copy import copy
 from dataclasses import dataclass, replace
 from typing import Any, Protocol, TypeVar, cast
 from urllib.parse import quote, unquote
@@ -352,7 +353,9 @@ class Stub:
 
     def speaking_for(self, origin: Peer) -> Stub:
         """The same connection, for calls that are made for somebody else. A manager believes its own processes."""
-        return Stub(self._channel, self._timeout, origin=origin)
+        other = copy(self)
+        other._origin = origin
+        return other
 
     def _sent_along(self, origin: Peer | None) -> tuple[tuple[str, str], ...] | None:
         caller = origin or self._origin

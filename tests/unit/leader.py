@@ -73,10 +73,12 @@ class Leader:
 
 
 @asynccontextmanager
-async def leading(*reconcilers: Reconciler, objects: Sequence[Object] = ()) -> AsyncGenerator[Leader]:
+async def leading(
+    *reconcilers: Reconciler, objects: Sequence[Object] = (), publish=lambda revision: None
+) -> AsyncGenerator[Leader]:
     """A leader with a cluster record (heartbeats of 0.1 s, down after two) and `objects`."""
     store, clock, ids = MemoryStore(), SystemClock(), SeededIds(3)
-    controller = Controller(store, State(ids), reconcilers, clock)
+    controller = Controller(store, State(ids), reconcilers, clock, one_member=lambda: True, publish=publish)
     broker = LogBroker(ids)
     dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, lambda: ("10.0.0.1:2378",), unseal)
     builder = Builder(lambda view, spec: None, lambda data: SEAL + data, unseal)

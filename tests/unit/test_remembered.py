@@ -1,0 +1,133 @@
+"""The Engine API asks its manager once for each person and revision, and never answers with what is old."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, replace
+
+import grpc.aio
+import pytest
+
+from engine_api import remembered
+from engine_api.remembered import RememberingStub
+from manager.control.guard import Guard
+from manager.store import Put
+from pyswarm.client import Client
+from pyswarm.clock import SystemClock
+from pyswarm.errors import NotFound, PermissionDenied, Unavailable
+from pyswarm.objects import Cluster, Grant, Node, Task, User
+from pyswarm.revision import SharedRevision
+from pyswarm.rpc import Peer, add_service, identify_local
+from pyswarm.specs import NodeSpec
+from tests.unit.leader import Leader, leading, task
+
+MANAGER = Node(id="m1", role="manager")
+
+
+@dataclass
+class Engine:
+    leader: Leader
+    client: Client
+    revision: SharedRevision
+    calls: int = 0
+
+    async def tasks(self) -> list[str]:
+        return sorted(each.id for each in await self.client.tasks())
+
+
+@asynccontextmanager
+async def engine_of(directory) -> AsyncGenerator[Engine]:
+    revision, target = SharedRevision(), f"unix:{directory}/s"
+
+    def counted(context):
+        engine.calls += 1
+        return identify_local(context)
+
+    async with leading(objects=[MANAGER, task("t1", "m1")], publish=revision.set) as leader:
+        server = grpc.aio.server()
+        server.add_insecure_port(target)
+        add_service(server, "Control", Guard(leader.control, leader.controller, SystemClock()), counted)
+        await server.start()
+        try:
+            stub = RememberingStub(target, SharedRevision(revision.descriptor))
+            async with Client(target, stub=stub) as client:
+                engine = Engine(leader, client, revision)
+                yield engine
+        finally:
+            await server.stop(0)
+            os.close(revision.descriptor)
+
+
+async def test_it_asks_again_when_something_has_changed(tmp_path):
+    async with engine_of(tmp_path) as engine:
+        assert [await engine.tasks(), await engine.tasks(), engine.calls] == [["t1"], ["t1"], 1]
+        with pytest.raises(NotFound):
+            await engine.client.get(Task, "t2")
+        await engine.leader.put(task("t2", "m1"))
+        assert await engine.tasks() == ["t1", "t2"]
+        assert (await engine.client.get(Task, "t2")).id == "t2"
+
+
+async def test_it_always_asks_where_another_manager_may_lead(tmp_path):
+    async with engine_of(tmp_path) as engine:
+        await engine.leader.put(Node(id="m2", spec=NodeSpec(role="manager")))
+        assert [await engine.tasks(), await engine.tasks(), engine.calls] == [["t1"], ["t1"], 2]
+
+
+async def test_a_manager_that_leads_no_more_is_asked(tmp_path):
+    async with engine_of(tmp_path) as engine:
+        await engine.tasks()
+        engine.leader.task.cancel()
+        await asyncio.wait({engine.leader.task})
+        with pytest.raises(Unavailable):
+            await engine.tasks()
+
+
+async def test_nothing_holds_from_a_write_s_beginning_until_its_outcome_is_known(tmp_path, monkeypatch):
+    async with engine_of(tmp_path) as engine:
+        store, during = engine.leader.store, []
+        commit, listing = store.commit, store.list
+
+        async def unanswered(changes, fence=None):
+            during.append(engine.revision.get())
+            await commit([each for each in changes if isinstance(each, Put)], fence)
+            raise Unavailable("the answer was lost")
+
+        async def reloading(*arguments):
+            during.append(engine.revision.get())
+            return await listing(*arguments)
+
+        await engine.tasks()
+        monkeypatch.setattr(store, "commit", unanswered)
+        monkeypatch.setattr(store, "list", reloading)
+        with pytest.raises(Unavailable):
+            await engine.leader.put(task("t2", "m1"))
+        assert await engine.tasks() == ["t1", "t2"]
+        assert during == [0, 0]
+
+
+async def test_nobody_gets_what_was_answered_to_another(tmp_path):
+    async with engine_of(tmp_path) as engine:
+        cluster = await engine.leader.controller.read(lambda view: view.cluster)
+        assert isinstance(cluster, Cluster)
+        await engine.leader.put(
+            replace(cluster, users=(User(id="u", name="eve", grants=(Grant(stack="x"),)),))
+        )
+        eve = engine.client.speaking_for(Peer("user", "u", "c1"))
+        assert [await engine.tasks(), await eve.tasks(), await engine.tasks()] == [["t1"], (), ["t1"]]
+        await engine.leader.put(
+            replace(await engine.leader.controller.read(lambda view: view.cluster), users=())
+        )
+        with pytest.raises(PermissionDenied):
+            await eve.tasks()
+
+
+async def test_long_lists_are_not_kept(tmp_path, monkeypatch):
+    monkeypatch.setattr(remembered, "KEPT", 2)
+    async with engine_of(tmp_path) as engine:
+        await engine.leader.put(task("t2", "m1"), task("t3", "m1"))
+        assert await engine.tasks() == await engine.tasks() == ["t1", "t2", "t3"]
+        assert engine.calls == 2
