@@ -5,8 +5,8 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Collection, Mapping
 
-from compose.errors import Report, near_miss
-from compose.tree import Node, child_path, mapping, sequence
+from compose.errors import Position, Report, near_miss
+from compose.tree import Node, below, child_path, mapping, sequence
 
 
 def check(root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
@@ -29,9 +29,9 @@ class _Checker:
 
     def run(self) -> None:
         for name, node in self._services.items():
-            self._service(name, child_path("services", name), node)
-        self._sources("secrets", self._secrets, ("file", "environment", "content", "driver"))
-        self._sources("configs", self._configs, ("file", "environment", "content"))
+            self._service(child_path("services", name), node)
+        self._sources("secrets", self._secrets)
+        self._sources("configs", self._configs)
         for kind in ("networks", "volumes", "secrets", "configs"):
             self._external(kind, mapping(self._root.get(kind)))
         self._container_names()
@@ -39,7 +39,7 @@ class _Checker:
 
     # ------------------------------------------------------------------------------------- services
 
-    def _service(self, name: str, path: str, node: Node) -> None:
+    def _service(self, path: str, node: Node) -> None:
         value = mapping(node)
         said = any(_said(value.get(key)) for key in ("image", "build", "provider"))
         if not said and path not in self._mistaken:
@@ -49,7 +49,7 @@ class _Checker:
             self._report.error(f'needs "image" or "build"{empty}', path, node.pos)
         self._networks_of(value, path)
         self._references(value, path)
-        self._depends(name, value, path)
+        self._depends(value, path)
         self._health(value, path)
         self._scale(value, path)
         self._cluster(value.get("x-pyswarm"), f"{path}.x-pyswarm")
@@ -61,17 +61,16 @@ class _Checker:
     def _near(self, name: str, known: Collection[str]) -> str:
         return "" if self._report.full else near_miss(name, tuple(known))
 
-    def _undefined(self, what: str, name: str, known: Collection[str], path: str, node: Node) -> None:
+    def _undefined(self, what: str, name: str, known: Collection[str], path: str, at: Position) -> None:
         hint = self._near(name, known) or f': define it under the top-level "{what}s"'
-        self._report.error(f'{what} "{name}" is not defined{hint}', path, node.pos)
+        self._report.error(f'{what} "{name}" is not defined{hint}', path, at)
 
     def _networks_of(self, value: Mapping[str, Node], path: str) -> None:
-        networks = value.get("networks")
+        networks = value.get("networks") or Node({})
         for name, settings in mapping(networks).items():
             place = child_path(f"{path}.networks", name)
             if name not in self._networks:
-                position = networks.key_position(name) if networks is not None else settings.pos
-                self._undefined("network", name, self._networks, place, Node(None, position))
+                self._undefined("network", name, self._networks, place, networks.key_position(name))
             given = {key: settings.get(key) for key in ("ipv4_address", "ipv6_address")}
             more = sequence(settings.get("link_local_ips"))
             given |= {f"link_local_ips[{index}]": address for index, address in enumerate(more)}
@@ -90,32 +89,31 @@ class _Checker:
         for what, known in (("secret", self._secrets), ("config", self._configs)):
             for index, item in enumerate(sequence(value.get(f"{what}s"))):
                 self._file_mount(what, known, item, f"{path}.{what}s[{index}]")
-        build = value.get("build")
-        for index, item in enumerate(sequence(build.get("secrets") if build is not None else None)):
+        for index, item in enumerate(sequence(below(value.get("build"), "secrets"))):
             self._file_mount("secret", self._secrets, item, f"{path}.build.secrets[{index}]")
-        models = value.get("models")
-        for name, child in mapping(models).items():
+        models = value.get("models") or Node({})
+        for name in mapping(models):
             if name not in self._models:
                 place = child_path(f"{path}.models", name)
-                position = models.key_position(name) if models is not None else child.pos
-                self._undefined("model", name, self._models, place, Node(None, position))
-        spec = value.get("credential_spec")
-        config = spec.get("config") if spec is not None else None
+                self._undefined("model", name, self._models, place, models.key_position(name))
+        config = below(value.get("credential_spec"), "config")
         if config is not None and config.text() not in self._configs:
-            self._undefined("config", config.text(), self._configs, f"{path}.credential_spec.config", config)
+            self._undefined(
+                "config", config.text(), self._configs, f"{path}.credential_spec.config", config.pos
+            )
 
     def _file_mount(self, what: str, known: Mapping[str, Node], item: Node, path: str) -> None:
         source = item.get("source")
         if source is None:
             self._report.error('key "source" is missing', path, item.pos)
         elif source.text() not in known:
-            self._undefined(what, source.text(), known, path, source)
+            self._undefined(what, source.text(), known, path, source.pos)
 
-    def _depends(self, name: str, value: Mapping[str, Node], path: str) -> None:
-        depends = value.get("depends_on")
+    def _depends(self, value: Mapping[str, Node], path: str) -> None:
+        depends = value.get("depends_on") or Node({})
         for target, settings in mapping(depends).items():
             place = f"{path}.{settings.via}" if settings.via else child_path(f"{path}.depends_on", target)
-            position = depends.key_position(target) if depends is not None else settings.pos
+            position = depends.key_position(target)
             required = settings.get("required")
             if target in self._services:
                 continue
@@ -143,21 +141,19 @@ class _Checker:
                 f"{path}.healthcheck",
                 health.key_position("disable"),
             )
-        period, interval = health.get("start_interval"), health.get("start_period")
-        if period is not None and interval is None:
+        interval, period = health.get("start_interval"), health.get("start_period")
+        if interval is not None and period is None:
             self._report.warn(
                 '"start_interval" counts only during "start_period", which is not set',
                 f"{path}.healthcheck.start_interval",
-                period.pos,
+                interval.pos,
             )
 
     def _scale(self, value: Mapping[str, Node], path: str) -> None:
-        deploy = value.get("deploy")
-        replicas = deploy.get("replicas") if deploy is not None else None
+        replicas, mode = below(value.get("deploy"), "replicas"), below(value.get("deploy"), "mode")
         scale = value.get("scale")
         if scale is not None and replicas is not None and scale.value != replicas.value:
             self._report.error('"scale" and "deploy.replicas" differ', f"{path}.scale", scale.pos)
-        mode = deploy.get("mode") if deploy is not None else None
         if mode is not None and mode.value in ("global", "global-job") and _above(replicas, 1):
             assert replicas is not None
             self._report.error(
@@ -176,14 +172,14 @@ class _Checker:
 
     def _cluster(self, node: Node | None, path: str) -> None:
         """What pyswarm adds: a schedule that can be read, bounds in order."""
-        schedule = node.get("schedule") if node is not None else None
+        schedule = below(node, "schedule")
         if schedule is not None:
             said, cron = schedule.get("schedule"), schedule.get("cron")
             if said is None and cron is None:
                 self._report.error('key "cron" is missing', f"{path}.schedule", schedule.pos)
             elif said is not None and cron is not None:
                 self._report.error('"schedule" and "cron" exclude each other', f"{path}.schedule", cron.pos)
-        autoscale = node.get("autoscale") if node is not None else None
+        autoscale = below(node, "autoscale")
         if autoscale is None:
             return
         low, high = autoscale.get("min"), autoscale.get("max")
@@ -200,19 +196,14 @@ class _Checker:
             self._report.error('"metric" and "target" go together', f"{path}.autoscale", autoscale.pos)
 
     def _limits(self, value: Mapping[str, Node], path: str) -> None:
-        deploy = value.get("deploy")
-        resources = deploy.get("resources") if deploy is not None else None
-        limits = resources.get("limits") if resources is not None else None
-        reservations = resources.get("reservations") if resources is not None else None
-        for key, part, other in (
-            ("mem_limit", limits, "memory"),
-            ("cpus", limits, "cpus"),
-            ("pids_limit", limits, "pids"),
-            ("mem_reservation", reservations, "memory"),
+        for key, where, other in (
+            ("mem_limit", "limits", "memory"),
+            ("cpus", "limits", "cpus"),
+            ("pids_limit", "limits", "pids"),
+            ("mem_reservation", "reservations", "memory"),
         ):
-            mine, theirs = value.get(key), part.get(other) if part is not None else None
+            mine, theirs = value.get(key), below(value.get("deploy"), "resources", where, other)
             if mine is not None and theirs is not None and mine.value != theirs.value:
-                where = "limits" if part is limits else "reservations"
                 self._report.error(
                     f'"{key}" and "deploy.resources.{where}.{other}" differ: set one of them',
                     f"{path}.{key}",
@@ -235,7 +226,7 @@ class _Checker:
             if source is None or not source.value:
                 continue
             if kind.value == "volume" and source.text() not in self._volumes:
-                self._undefined("volume", source.text(), self._volumes, place, source)
+                self._undefined("volume", source.text(), self._volumes, place, source.pos)
             if kind.value == "tmpfs":
                 self._report.warn("has no effect: a tmpfs has no source", f"{place}.source", source.pos)
 
@@ -264,28 +255,25 @@ class _Checker:
             )
 
     def _watch(self, value: Mapping[str, Node], path: str) -> None:
-        develop = value.get("develop")
-        for index, rule in enumerate(sequence(develop.get("watch") if develop is not None else None)):
+        for index, rule in enumerate(sequence(below(value.get("develop"), "watch"))):
             action = rule.get("action")
-            if action is None or "sync" not in action.text():
-                continue
-            if rule.get("target") is None:
+            if action is not None and "sync" in action.text() and rule.get("target") is None:
                 self._report.error(
                     f'action {action.text()} needs "target"', f"{path}.develop.watch[{index}]", action.pos
                 )
 
     # ------------------------------------------------------------------------------------ the rest
 
-    def _sources(self, kind: str, entries: Mapping[str, Node], ways: tuple[str, ...]) -> None:
+    def _sources(self, kind: str, entries: Mapping[str, Node]) -> None:
+        ways = ("file", "environment", "content")
         for name, node in entries.items():
             path = child_path(kind, name)
             external = node.get("external")
             if external is not None and external.value is True:
                 continue
-            said = [way for way in ways if node.get(way) is not None and way != "driver"]
+            said = [way for way in ways if node.get(way) is not None]
             if not said and node.get("driver") is None:
-                choice = ", ".join(way for way in ways if way != "driver")
-                self._report.error(f"needs one of {choice}, or external: true", path, node.pos)
+                self._report.error(f"needs one of {', '.join(ways)}, or external: true", path, node.pos)
             elif len(said) > 1:
                 names = " and ".join(f'"{way}"' for way in said)
                 self._report.error(f"{names} exclude each other", path, node.key_position(said[1]))

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from compose.errors import Report
-from compose.tree import Node, Scalar, child_path, mapping, type_name
+from compose.tree import Node, Scalar, changed, child_path, mapping, sequence, type_name
 
 Merge = Callable[[Node, Node], Node]
 Key = Callable[[Node], object]
@@ -63,13 +64,9 @@ def unique(key: Key) -> Merge:
     """Lists append; an entry with the key of an earlier one takes its place."""
 
     def merge(base: Node, over: Node) -> Node:
-        return over.replaced(without_repeats([*_items(base), *_items(over)], key))
+        return over.replaced(without_repeats([*sequence(base), *sequence(over)], key))
 
     return merge
-
-
-def _items(node: Node) -> list[Node]:
-    return node.value if isinstance(node.value, list) else []
 
 
 def without_repeats(items: Sequence[Node], key: Key) -> list[Node]:
@@ -83,29 +80,33 @@ def without_repeats(items: Sequence[Node], key: Key) -> list[Node]:
 
 def append(base: Node, over: Node) -> Node:
     """Lists append."""
-    return over.replaced([*_items(base), *_items(over)])
+    return over.replaced([*sequence(base), *sequence(over)])
 
 
 def _merge_pools(base: Node, over: Node) -> Node:
     """The later file's address pools count, each on top of the earlier one of its subnet."""
-    known = {_subnet(item): mapping(item) for item in _items(base)}
-    merged = [item.replaced({**known.get(_subnet(item), {}), **mapping(item)}) for item in _items(over)]
+    known = {_subnet(item): mapping(item) for item in sequence(base)}
+    merged = [item.replaced({**known.get(_subnet(item), {}), **mapping(item)}) for item in sequence(over)]
     return over.replaced(merged)
 
 
 _BY_VALUE = unique(_value)
+_KEYED: dict[str, Key] = {
+    "services.*.ports": _port,
+    "services.*.volumes": _target,
+    "services.*.devices": _target,
+    "services.*.secrets": _file_target,
+    "services.*.configs": _file_target,
+    "services.*.env_file": _path,
+}
+"""Lists of mappings, and what an entry is known by."""
 RULES: dict[str, Merge] = {
     "services.*.command": replace,
     "services.*.entrypoint": replace,
     "services.*.healthcheck.test": replace,
     "services.*.ulimits.*": replace,
     "services.*.build.ulimits.*": replace,
-    "services.*.ports": unique(_port),
-    "services.*.volumes": unique(_target),
-    "services.*.devices": unique(_target),
-    "services.*.secrets": unique(_file_target),
-    "services.*.configs": unique(_file_target),
-    "services.*.env_file": unique(_path),
+    **{pattern: unique(key) for pattern, key in _KEYED.items()},
     "services.*.pre_start": append,
     "services.*.post_start": append,
     "services.*.pre_stop": append,
@@ -242,40 +243,12 @@ def settle(node: Node) -> Node:
     return node if not node.tag else Node(value, node.pos, None, "", node.via)
 
 
-_UNIQUE_LISTS: dict[str, Key] = {
-    "ports": _port,
-    "volumes": _target,
-    "devices": _target,
-    "secrets": _file_target,
-    "configs": _file_target,
-    "env_file": _path,
-}
-
-
 def drop_repeats(root: Node) -> Node:
     """Within one file too, of two entries with the same key the last counts."""
-    services = root.get("services")
-    if services is None or not isinstance(services.value, dict):
-        return root
-    changed: dict[str, Node] = {}
-    for name, service in services.value.items():
-        new = _unique_service(service)
-        if new is not service:
-            changed[name] = new
-    if not changed:
-        return root
-    entries = {**mapping(root), "services": services.replaced({**services.value, **changed})}
-    return root.replaced(entries)
+    for pattern, key in _KEYED.items():
+        root = changed(root, pattern, partial(_each_once, key=key))
+    return root
 
 
-def _unique_service(service: Node) -> Node:
-    entries = mapping(service)
-    changed: dict[str, Node] = {}
-    for name, key in _UNIQUE_LISTS.items():
-        child = entries.get(name)
-        if child is None or not isinstance(child.value, list) or len(child.value) < 2:
-            continue
-        items = without_repeats(child.value, key)
-        if len(items) != len(child.value):
-            changed[name] = child.replaced(items)
-    return service.replaced({**entries, **changed}) if changed else service
+def _each_once(node: Node, key: Key) -> Node:
+    return node.replaced(without_repeats(node.value, key)) if isinstance(node.value, list) else node

@@ -5,11 +5,10 @@ from __future__ import annotations
 import posixpath
 import re
 
-from compose.tree import Node, mapping, sequence
+from compose.tree import Node, below, changed
 
 _REMOTE = re.compile(r"^([a-z][a-z0-9+.-]*://|git@|github\.com/|oci:)", re.IGNORECASE)
 _GIT_SSH = re.compile(r"^[\w.-]+@[\w.-]+:")
-_CONTEXT = re.compile(r"^service:")
 _WINDOWS = re.compile(r"^(?:[a-zA-Z]:|\\\\)")
 
 
@@ -50,104 +49,50 @@ class Resolver:
 
     def resolve(self, root: Node) -> Node:
         """The canonical tree of a file with its paths made absolute."""
-        value = dict(mapping(root))
-        services = value.get("services")
-        if services is not None and isinstance(services.value, dict):
-            resolved = {name: self.service(node) for name, node in services.value.items()}
-            value["services"] = services.replaced(resolved)
-        for kind in ("configs", "secrets"):
-            node = value.get(kind)
-            if node is not None and isinstance(node.value, dict):
-                value[kind] = node.replaced(
-                    {name: self._fields(child, "file") for name, child in node.value.items()}
-                )
-        volumes = value.get("volumes")
-        if volumes is not None and isinstance(volumes.value, dict):
-            value["volumes"] = volumes.replaced(
-                {name: self._volume(child) for name, child in volumes.value.items()}
-            )
-        return root.replaced(value)
+        for pattern, change in (
+            ("services.*", self.service),
+            ("configs.*.file", self._path),
+            ("secrets.*.file", self._path),
+            ("volumes.*", self._volume),
+        ):
+            root = changed(root, pattern, change)
+        return root
 
     def service(self, node: Node) -> Node:
-        """A service's paths: build, volumes, env files, watches, credential specs."""
-        if not isinstance(node.value, dict):
-            return node
-        value = dict(node.value)
-        for key, change in (
-            ("build", self._build),
-            ("volumes", self._mounts),
-            ("env_file", self._env_files),
-            ("label_file", self._list),
-            ("develop", self._develop),
-            ("extends", self._extends),
+        """The same for one service."""
+        for pattern, change in (
+            ("build.context", self._context),
+            ("build.additional_contexts.*", self._context),
+            ("volumes.*", self._mount),
+            ("env_file.*.path", self._path),
+            ("label_file.*", self._path),
+            ("develop.watch.*.path", self._path),
+            ("extends.file", self._unless_remote),
         ):
-            child = value.get(key)
-            if child is not None and child.value is not None:
-                value[key] = change(child)
-        return node.replaced(value)
+            node = changed(node, pattern, change)
+        return node
 
     def _path(self, node: Node) -> Node:
-        if not isinstance(node.value, str) or not node.value:
-            return node
-        return node.replaced(self.place(node.value))
+        return node.replaced(self.place(node.text())) if node.text() else node
 
-    def _fields(self, node: Node, *names: str) -> Node:
-        value = mapping(node)
-        if not any(name in value for name in names):
-            return node
-        return node.replaced(
-            {key: self._path(child) if key in names else child for key, child in value.items()}
-        )
-
-    def _list(self, node: Node) -> Node:
-        return node.replaced([self._path(item) for item in sequence(node)])
-
-    def _build(self, node: Node) -> Node:
-        value = dict(mapping(node))
-        context = value.get("context")
-        if context is not None and isinstance(context.value, str):
-            value["context"] = self._context(context)
-        extra = value.get("additional_contexts")
-        if extra is not None and isinstance(extra.value, dict):
-            value["additional_contexts"] = extra.replaced(
-                {name: self._context(child) for name, child in extra.value.items()}
-            )
-        return node.replaced(value)
+    def _unless_remote(self, node: Node) -> Node:
+        return node if is_remote(node.text()) else self._path(node)
 
     def _context(self, node: Node) -> Node:
-        text = node.text()
-        return node if is_remote(text) or _CONTEXT.match(text) else self._path(node)
-
-    def _mounts(self, node: Node) -> Node:
-        return node.replaced([self._mount(item) for item in sequence(node)])
+        return node if node.text().startswith("service:") else self._unless_remote(node)
 
     def _mount(self, node: Node) -> Node:
         kind = node.get("type")
-        if kind is None or kind.value != "bind":
-            return node
-        return self._fields(node, "source")
-
-    def _env_files(self, node: Node) -> Node:
-        return node.replaced([self._fields(item, "path") for item in sequence(node)])
-
-    def _develop(self, node: Node) -> Node:
-        watch = node.get("watch")
-        if watch is None:
-            return node
-        items = [self._fields(item, "path") for item in sequence(watch)]
-        return node.replaced({**mapping(node), "watch": watch.replaced(items)})
-
-    def _extends(self, node: Node) -> Node:
-        file = node.get("file")
-        return node if file is not None and is_remote(file.text()) else self._fields(node, "file")
+        return changed(node, "source", self._path) if kind is not None and kind.value == "bind" else node
 
     def _volume(self, node: Node) -> Node:
         """A local volume that is really a bind mount has a path in its options."""
-        options = node.get("driver_opts")
-        driver = node.get("driver")
-        if options is None or driver is None or driver.value != "local":
+        driver, options = node.get("driver"), below(node, "driver_opts", "o")
+        if (
+            driver is None
+            or driver.value != "local"
+            or options is None
+            or "bind" not in options.text().split(",")
+        ):
             return node
-        kind = options.get("o")
-        if kind is None or "bind" not in kind.text().split(","):
-            return node
-        return node.replaced({**mapping(node), "driver_opts": self._fields(options, "device")})
+        return changed(node, "driver_opts.device", self._path)

@@ -12,7 +12,7 @@ import yaml
 
 from compose.errors import Position, Problem
 from compose.interpolate import Variable
-from compose.tree import Node, mapping, plain, sequence
+from compose.tree import Node, below, mapping, plain, sequence
 
 if TYPE_CHECKING:
     from compose.model import FileObject, LanguageModel, Network, Service, Volume
@@ -59,16 +59,12 @@ class Project:
         node = self.tree
         position = node.pos
         for key in path:
-            if isinstance(key, int):
-                items = sequence(node)
-                child = items[key] if key < len(items) else None
-                below = child.pos if child is not None else position
+            if isinstance(key, int) and key < len(items := sequence(node)):
+                node, position = items[key], items[key].pos
+            elif isinstance(key, str) and (child := node.get(key)) is not None:
+                node, position = child, node.key_position(key)
             else:
-                child = node.get(key)
-                below = node.key_position(key)
-            if child is None:
                 break
-            node, position = child, below
         return position
 
     def canonical(self, *, escape: bool = True, keep_env_files: bool = False) -> dict[str, object]:
@@ -174,16 +170,15 @@ class _Printer:
         self._keep_env_files = keep_env_files
 
     def print(self) -> dict[str, object]:
-        services = {
-            name: self._service(node) for name, node in sorted(mapping(self._tree.get("services")).items())
-        }
+        services = mapping(self._tree.get("services"))
+        name = self._tree.get("name")
         done: dict[str, object] = {
-            "name": self._tree.get("name") and plain(self._tree.get("name") or Node(""))
+            "name": name and plain(name),
+            "services": {key: self._service(node) for key, node in sorted(services.items())},
         }
-        done["services"] = services
         for kind in ("networks", "volumes", "secrets", "configs", "models"):
             entries = mapping(self._tree.get(kind))
-            used = _used(kind, mapping(self._tree.get("services")))
+            used = _used(kind, services)
             kept = {key: self._plain(entries[key]) for key in sorted(entries) if key in used}
             if kept:
                 done[kind] = {key: _without_empty(entry) for key, entry in kept.items()}
@@ -196,19 +191,14 @@ class _Printer:
         value = mapping(node)
         done: dict[str, object] = {"command": None, "entrypoint": None}
         for key, child in sorted(value.items()):
-            if key == "env_file" and not self._keep_env_files:
-                continue
-            if key == "label_file" and not self._keep_env_files:
+            if key in ("env_file", "label_file") and not self._keep_env_files:
                 continue
             if key.startswith("x-") and key != "x-pyswarm":
                 done[key] = self._plain(child, extension=True)
-                continue
-            if _left_out(key, child.value):
-                continue
-            printed = self._plain(child, within=key)
-            if _is_default(key, printed):
-                continue
-            done[key] = printed
+            elif not _left_out(key, child.value):
+                printed = self._plain(child, within=key)
+                if not _is_default(key, printed):
+                    done[key] = printed
         return done
 
     def _plain(self, node: Node, extension: bool = False, within: str = "") -> object:
@@ -325,21 +315,14 @@ def _used(kind: str, services: Mapping[str, Node]) -> set[str]:
         if kind in ("networks", "models"):
             used.update(mapping(service.get(kind)))
         elif kind == "volumes":
-            for mount in _items(service, "volumes"):
+            for mount in sequence(service.get("volumes")):
                 source, form = mount.get("source"), mount.get("type")
                 if source is not None and form is not None and form.value == "volume":
                     used.add(source.text())
         else:
-            build = service.get("build")
-            items = [*_items(service, kind), *(_items(build, kind) if build is not None else [])]
+            items = [*sequence(service.get(kind)), *sequence(below(service, "build", kind))]
             used.update(source.text() for item in items if (source := item.get("source")) is not None)
-            spec = service.get("credential_spec")
-            config = spec.get("config") if spec is not None else None
+            config = below(service, "credential_spec", "config")
             if kind == "configs" and config is not None:
                 used.add(config.text())
     return used
-
-
-def _items(node: Node, key: str) -> list[Node]:
-    child = node.get(key)
-    return child.value if child is not None and isinstance(child.value, list) else []

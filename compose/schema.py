@@ -67,8 +67,6 @@ def canonical(root: Node, report: Report) -> Node:
         report.error("the file must hold a mapping with services", "", root.pos)
         return root.replaced({})
     done = PROJECT.read(root, "", report)
-    version = done.get("version")
-    if version is not None and isinstance(done.value, dict):
+    if done.get("version") is not None:
         report.warn('"version" is obsolete and ignored: remove it', "version", root.key_position("version"))
-        done = done.replaced({key: child for key, child in done.value.items() if key != "version"})
-    return done
+    return done.without("version")

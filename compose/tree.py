@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Mapping
 
 from compose.errors import NOWHERE, Position
 
@@ -47,6 +48,14 @@ class Node:
         """The same place with another value."""
         return Node(value, self.pos, self.keys, self.tag, self.via)
 
+    def having(self, entries: Mapping[str, Node]) -> Node:
+        """This mapping with these entries, too."""
+        return self.replaced({**mapping(self), **entries})
+
+    def without(self, key: str) -> Node:
+        """This mapping without that entry."""
+        return self.replaced({name: child for name, child in mapping(self).items() if name != key})
+
     def text(self) -> str:
         """The value if it is a string, else ""."""
         return self.value if isinstance(self.value, str) else ""
@@ -77,6 +86,29 @@ def sequence(node: Node | None) -> list[Node]:
     if node is not None and isinstance(node.value, list):
         return node.value
     return []
+
+
+def below(node: Node | None, *keys: str) -> Node | None:
+    """The value that these keys lead to; None where one of them is not there."""
+    for key in keys:
+        node = mapping(node).get(key)
+    return node
+
+
+def changed(node: Node, pattern: str, change: Callable[[Node], Node]) -> Node:
+    """The tree with `change` made to each value at `pattern`: `services.*.build`, where `*` stands for every entry of
+    a mapping or a list."""
+    if not pattern:
+        return change(node)
+    step, _, rest = pattern.partition(".")
+    if step != "*":
+        child = node.get(step)
+        return node if child is None else node.having({step: changed(child, rest, change)})
+    if isinstance(node.value, dict):
+        return node.replaced({key: changed(child, rest, change) for key, child in node.value.items()})
+    if isinstance(node.value, list):
+        return node.replaced([changed(item, rest, change) for item in node.value])
+    return node
 
 
 def plain(node: Node) -> object:
