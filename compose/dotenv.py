@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from compose.errors import ComposeErrors, Position, Problem, Source
+from compose.errors import ComposeErrors, Position, Source, refusal
 from compose.interpolate import Substitution, TemplateError
 
 Lookup = Callable[[str], "str | None"]
@@ -77,7 +77,7 @@ def _no_text(source: Source, line: int, name: str) -> ComposeErrors:
 
 
 def _error(source: Source, line: int, message: str) -> ComposeErrors:
-    return ComposeErrors([Problem(message, "", Position(source, line, 1))])
+    return refusal(message, Position(source, line, 1))
 
 
 class _Parser:

@@ -88,6 +88,11 @@ class ComposeErrors(Invalid):
         return "\n".join(parts)
 
 
+def refusal(message: str, position: Position = NOWHERE) -> ComposeErrors:
+    """The error for one mistake after which nothing can go on."""
+    return ComposeErrors([Problem(message, "", position)])
+
+
 MOST_PROBLEMS = 200
 """A file that is all wrong is cut off here: nobody reads more, and hostile input must not make us."""
 

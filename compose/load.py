@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import gc
 import re
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from compose import dotenv, model
 from compose.check import check
-from compose.errors import ComposeErrors, Position, Problem, Report, Source
+from compose.errors import ComposeErrors, Position, Report, Source, refusal
 from compose.interpolate import Variable, interpolate, variables
 from compose.merge import drop_repeats, merge_files, merge_service, settle
 from compose.normalize import default_contexts, named_only, normalize, project_name
@@ -31,7 +31,7 @@ from compose.start import load_environment as load_environment
 from compose.start import read_bytes as read_bytes
 from compose.start import read_env_file as read_env_file
 from compose.start import read_file as read_file
-from compose.tree import Node, child_path, mapping, plain, sequence
+from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
 
 MAX_FILES = 200
@@ -134,6 +134,12 @@ def _bad_name(name: str) -> str:
     return f'project name "{name}" must consist of a-z, 0-9, "-" and "_" and start with a letter or digit'
 
 
+def _beneath(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
+    """The service with these entries in a mapping of its own, where that does not say otherwise."""
+    said = service.get(key) or Node({}, service.pos)
+    return service.having({key: Node({**entries, **mapping(said)}, said.pos, said.keys)})
+
+
 class _Layer:
     """What a file's values are seen against: its directory and its variables."""
 
@@ -159,6 +165,7 @@ class _Loader:
     ) -> None:
         self._report = Report()
         self._passes = passes
+        self._spelled_out = normalize if passes.defaults else named_only
         self._disk = disk
         self._budget = Budget()
         self._stdin = stdin
@@ -175,31 +182,29 @@ class _Loader:
     # ------------------------------------------------------------------------------------- the passes
 
     def load(self, name: str | None, profiles: Sequence[str], strict: bool) -> Project:
-        report = self._report
         root, name = self._merged(name)
-        environment = self._environment
-        root, disabled = self._profiles(root, profiles, environment)
+        root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
-            root = self._environment_files(root, environment)
-        finish = normalize if self._passes.defaults else named_only
-        root = finish(root, name, environment)
-        off = mapping(finish(Node({"services": Node(disabled)}), name, environment).get("services"))
+            root = self._environment_files(root)
+        root = self._spelled_out(root, name, self._environment)
+        off = mapping(
+            self._spelled_out(Node({"services": Node(disabled)}), name, self._environment).get("services")
+        )
         if not mapping(root.get("services")) and not disabled:
-            report.warn('there are no services: "services" is missing or empty', "", root.pos)
+            self._report.warn('there are no services: "services" is missing or empty', "", root.pos)
         if self._passes.consistency:
-            check(root, report, disabled)
-        report.check()
-        if strict and report.warnings:
-            raise ComposeErrors(report.warnings)
-        return self._project(root, off, name, environment)
+            check(root, self._report, disabled)
+        self._report.check()
+        if strict and self._report.warnings:
+            raise ComposeErrors(self._report.warnings)
+        return self._project(root, off, name)
 
     def template(self, name: str | None, profiles: Sequence[str]) -> dict[str, object]:
         self._report.templates = True
         root, name = self._merged(name)
-        root, _ = self._profiles(root, profiles, self._environment)
+        root, _ = self._profiles(root, profiles)
         self._report.check()
-        finish = normalize if self._passes.defaults else named_only
-        return canonical_form(finish(root, name, {}), escape=False, keep_env_files=True)
+        return canonical_form(self._spelled_out(root, name, {}), escape=False, keep_env_files=True)
 
     def variables(self, name: str | None) -> tuple[Variable, ...]:
         self._report.templates = True
@@ -208,21 +213,23 @@ class _Loader:
 
     def _merged(self, name: str | None) -> tuple[Node, str]:
         """All files as one tree, and the project's name."""
-        report = self._report
         sources = [(path, self._documents(path)) for path in self._files]
         name = self._name(name, [document for _, found in sources for document in found])
         self._environment["COMPOSE_PROJECT_NAME"] = name
         layer = _Layer(self._directory, self._environment, own=True)
-        root: Node | None = None
-        for path, found in sources:
-            for document in found:
-                tree = self._file(document, layer, [path], report)
-                root = tree if root is None else merge_files(root, tree, report)
+        root = self._one_of(self._file(each, layer, [path]) for path, found in sources for each in found)
         if root is None:
             place = Position(Source(shown_path(str(Path(self._files[0]).absolute()))))
-            raise ComposeErrors([Problem("the file is empty: it must hold services", "", place)])
+            raise refusal("the file is empty: it must hold services", place)
         here = self._directory if self._passes.paths else "."
         return default_contexts(drop_repeats(settle(root)), here), name
+
+    def _one_of(self, trees: Iterable[Node]) -> Node | None:
+        """Each on top of those before it; None where there is none."""
+        root: Node | None = None
+        for tree in trees:
+            root = tree if root is None else merge_files(root, tree, self._report)
+        return root
 
     def _found(self, path: str) -> str:
         """Where a path is that a canonical tree names."""
@@ -246,11 +253,10 @@ class _Loader:
 
     def _name(self, said: str | None, found: Sequence[Node]) -> str:
         """The project's name: as told, COMPOSE_PROJECT_NAME, `name:` of the last file, the directory's."""
-        if said is None or not said:
-            said = self._environment.get("COMPOSE_PROJECT_NAME") or None
+        said = said or self._environment.get("COMPOSE_PROJECT_NAME")
         if said:
             if not _NAME.match(said):
-                raise ComposeErrors([Problem(_bad_name(said))])
+                raise refusal(_bad_name(said))
             return said
         named = [node for document in found if (node := document.get("name")) is not None]
         if named:
@@ -266,20 +272,20 @@ class _Loader:
                 return name
         name = project_name(Path(self._directory).name)
         if not name:
-            raise ComposeErrors(
-                [Problem(f"cannot make a project name of {self._directory}: set one with -p")]
-            )
+            raise refusal(f"cannot make a project name of {self._directory}: set one with -p")
         return name
 
-    def _file(self, document: Node, layer: _Layer, trail: Sequence[str], report: Report) -> Node:
+    def _file(self, document: Node, layer: _Layer, trail: Sequence[str]) -> Node:
         """One document through its own passes. `trail` holds the files that led here, itself last."""
-        tree = self._expand(document, layer, report)
-        tree = self._extends(tree, layer, trail[-1], report)
-        return self._include(tree, layer, trail, report)
+        tree = self._expand(document, layer)
+        tree = self._extends(tree, layer, trail[-1])
+        return self._include(tree, layer, trail)
 
-    def _expand(self, document: Node, layer: _Layer, report: Report) -> Node:
-        filled = document if report.templates else interpolate(document, layer.environment, report)
-        return self._resolver(layer).resolve(canonical(filled, report))
+    def _expand(self, document: Node, layer: _Layer) -> Node:
+        filled = (
+            document if self._report.templates else interpolate(document, layer.environment, self._report)
+        )
+        return self._resolver(layer).resolve(canonical(filled, self._report))
 
     def _resolver(self, layer: _Layer) -> Resolver:
         project = None if self._passes.paths else self._directory
@@ -287,126 +293,115 @@ class _Loader:
 
     # --------------------------------------------------------------------------------------- extends
 
-    def _extends(self, root: Node, layer: _Layer, path: str, report: Report) -> Node:
+    def _extends(self, root: Node, layer: _Layer, path: str) -> Node:
         services = root.get("services")
         if services is None or not any("extends" in mapping(child) for child in mapping(services).values()):
             return root
-        done: dict[str, Node] = {}
-        for name, service in mapping(services).items():
-            done[name] = self._extended_service(services, name, layer, [(path, name)], report) or service
-        return root.replaced({**mapping(root), "services": services.replaced(done)})
+        done = {
+            name: self._extended_service(services, name, layer, [(path, name)]) or service
+            for name, service in mapping(services).items()
+        }
+        return root.having({"services": services.replaced(done)})
 
     def _extended_service(
-        self, services: Node, name: str, layer: _Layer, trail: list[tuple[str, str]], report: Report
+        self, services: Node, name: str, layer: _Layer, trail: list[tuple[str, str]]
     ) -> Node | None:
         """A service on top of all that it extends; None when that failed and was reported. Each is made
         once, whoever extends it."""
         _, made = self._flat.setdefault(id(services), (services, {}))
         if name not in made:
-            made[name] = self._extend(services, name, layer, trail, report)
+            made[name] = self._extend(services, name, layer, trail)
         return made[name]
 
-    def _extend(
-        self, services: Node, name: str, layer: _Layer, trail: list[tuple[str, str]], report: Report
-    ) -> Node | None:
+    def _extend(self, services: Node, name: str, layer: _Layer, trail: list[tuple[str, str]]) -> Node | None:
         service = mapping(services)[name]
-        extends = service.get("extends")
-        if extends is None or extends.get("service") is None:
+        extends, target = service.get("extends"), below(service, "extends", "service")
+        if extends is None or target is None:
             return service
-        target = extends.get("service")
-        assert target is not None
         file = extends.get("file")
         place = f"{child_path('services', name)}.extends"
-        path, siblings, below = trail[-1][0], services, layer
+        path, siblings, inner = trail[-1][0], services, layer
         if file is not None and file.text():
             path = file.text()
             if is_remote(path):
-                report.error(f'"{path}" is remote: fetch it and name the local copy', place, file.pos)
+                self._report.error(f'"{path}" is remote: fetch it and name the local copy', place, file.pos)
                 return None
             path = self._found(path)
-            below = _Layer(str(Path(path).parent), layer.environment)
-            found = self._extended_file(path, below, file, place, report)
+            inner = _Layer(str(Path(path).parent), layer.environment)
+            found = self._extended_file(path, inner, file, place)
             if found is None:
                 return None
             siblings = found.get("services") or Node({})
         step = (path, target.text())
         if step in trail:
             chain = " -> ".join(f"{what} ({shown_path(where)})" for where, what in [*trail, step])
-            report.error(f"services extend each other: {chain}", place, extends.pos)
+            self._report.error(f"services extend each other: {chain}", place, extends.pos)
             return None
         if target.text() not in mapping(siblings):
             where = f" in {shown_path(path)}" if file is not None else ""
-            report.error(f'service "{target.text()}" to extend is not defined{where}', place, target.pos)
+            self._report.error(
+                f'service "{target.text()}" to extend is not defined{where}', place, target.pos
+            )
             return None
         if len(trail) >= 100:
-            report.error("extends more than 100 services in a row", place, extends.pos)
+            self._report.error("extends more than 100 services in a row", place, extends.pos)
             return None
-        base = self._extended_service(siblings, target.text(), below, [*trail, step], report)
+        base = self._extended_service(siblings, target.text(), inner, [*trail, step])
         if base is None:
             return None
-        merged = merge_service(base, service, child_path("services", name), report)
-        left = {key: child for key, child in mapping(merged).items() if key != "extends"}
-        return merged.replaced(left)
+        return merge_service(base, service, child_path("services", name), self._report).without("extends")
 
-    def _extended_file(
-        self, path: str, layer: _Layer, asked: Node, place: str, report: Report
-    ) -> Node | None:
+    def _extended_file(self, path: str, layer: _Layer, asked: Node, place: str) -> Node | None:
         """The canonical tree of a file that holds services to extend; read once."""
         key = (path, id(layer.environment))
         if key in self._extended:
             return self._extended[key]
-        found = self._read_more(path, asked, place, report)
+        found = self._read_more(path, asked, place)
         if found is None:
             return None
-        root: Node | None = None
-        for document in found:
-            tree = self._expand(document, layer, report)
-            root = tree if root is None else merge_files(root, tree, report)
+        root = self._one_of(self._expand(document, layer) for document in found)
         if root is None:
-            report.error(f"{shown_path(path)} is empty", place, asked.pos)
+            self._report.error(f"{shown_path(path)} is empty", place, asked.pos)
             return None
         self._extended[key] = root
         return root
 
-    def _read_more(self, path: str, asked: Node, place: str, report: Report) -> list[Node] | None:
+    def _read_more(self, path: str, asked: Node, place: str) -> list[Node] | None:
         """The documents of a file that another one names; None when that failed and was reported."""
         if len(self._read) >= MAX_FILES:
-            report.error(f"more than {MAX_FILES} files belong to this project", place, asked.pos)
+            self._report.error(f"more than {MAX_FILES} files belong to this project", place, asked.pos)
             return None
         try:
             found = documents(read_file(path, asked.pos, self._disk), self._budget)
         except ComposeErrors as error:
             for problem in error.problems:
-                report.error(problem.message, problem.path or place, problem.position, problem.related)
+                self._report.error(problem.message, problem.path or place, problem.position, problem.related)
             return None
         self._read.append(path)
         return self._collect(found)
 
     # --------------------------------------------------------------------------------------- include
 
-    def _include(self, root: Node, layer: _Layer, trail: Sequence[str], report: Report) -> Node:
+    def _include(self, root: Node, layer: _Layer, trail: Sequence[str]) -> Node:
         include = root.get("include")
         if include is None:
             return root
-        rest = {key: child for key, child in mapping(root).items() if key != "include"}
-        root = root.replaced(rest)
+        root = root.without("include")
         for index, entry in enumerate(sequence(include)):
-            included = self._included(entry, f"include[{index}]", layer, trail, report)
+            included = self._included(entry, f"include[{index}]", layer, trail)
             if included is not None:
-                root = self._import(root, included, f"include[{index}]", entry, report)
+                root = self._import(root, included, f"include[{index}]", entry)
         return root
 
-    def _included(
-        self, entry: Node, path: str, layer: _Layer, trail: Sequence[str], report: Report
-    ) -> Node | None:
+    def _included(self, entry: Node, path: str, layer: _Layer, trail: Sequence[str]) -> Node | None:
         paths = sequence(entry.get("path"))
         if not paths:
-            report.error('key "path" is missing', path, entry.pos)
+            self._report.error('key "path" is missing', path, entry.pos)
             return None
         for item in paths:
             if is_remote(item.text()):
                 message = f'"{item.text()}" is remote: fetch it and include the local copy'
-                report.error(message, path, item.pos)
+                self._report.error(message, path, item.pos)
                 return None
         files = [absolute(item.text(), layer.directory, self._home) for item in paths]
         said = entry.get("project_directory")
@@ -414,24 +409,22 @@ class _Loader:
             directory = absolute(said.text(), layer.directory, self._home)
         else:
             directory = str(Path(files[0]).parent)
-        environment = self._included_environment(entry, directory, layer, report)
+        environment = self._included_environment(entry, directory, layer)
         if environment is None:
             return None
-        below = _Layer(directory, environment)
+        inner = _Layer(directory, environment)
         root: Node | None = None
         for file, node in zip(files, paths, strict=True):
             if file in [str(Path(step).absolute()) if step != "-" else step for step in trail]:
                 chain = " -> ".join(shown_path(step) for step in [*trail, file])
-                report.error(f"files include each other: {chain}", path, node.pos)
+                self._report.error(f"files include each other: {chain}", path, node.pos)
                 return None
-            for document in self._read_more(file, node, path, report) or []:
-                tree = self._file(document, below, [*trail, file], report)
-                root = tree if root is None else merge_files(root, tree, report)
-        return root if root is None else default_contexts(root, self._resolver(below).place("."))
+            for document in self._read_more(file, node, path) or []:
+                tree = self._file(document, inner, [*trail, file])
+                root = tree if root is None else merge_files(root, tree, self._report)
+        return root if root is None else default_contexts(root, self._resolver(inner).place("."))
 
-    def _included_environment(
-        self, entry: Node, directory: str, layer: _Layer, report: Report
-    ) -> Mapping[str, str] | None:
+    def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> Mapping[str, str] | None:
         """What the included files are filled in from: this project's variables win over its own."""
         said = [item.text() for item in sequence(entry.get("env_file"))]
         files = [absolute(file, layer.directory, self._home) for file in said if file != "/dev/null"]
@@ -448,12 +441,11 @@ class _Loader:
                 )
         except ComposeErrors as error:
             for problem in error.problems:
-                report.error(problem.message, problem.path, problem.position, problem.related)
+                self._report.error(problem.message, problem.path, problem.position, problem.related)
             return None
         return {**found, **layer.environment}
 
-    @staticmethod
-    def _import(root: Node, included: Node, path: str, entry: Node, report: Report) -> Node:
+    def _import(self, root: Node, included: Node, path: str, entry: Node) -> Node:
         """Add what was included. The same thing twice is fine; two things of one name are not."""
         value = dict(mapping(root))
         for kind, node in mapping(included).items():
@@ -465,9 +457,9 @@ class _Loader:
             for name, child in mapping(node).items():
                 known = entries.get(name)
                 if known is not None and plain(settle(known)) != plain(settle(child)):
-                    report.error(
+                    self._report.error(
                         f"{kind[:-1]} {name} is defined by what is included too",
-                        f"{path}",
+                        path,
                         entry.pos,
                         (("here", known.pos), ("and", child.pos)),
                     )
@@ -479,7 +471,7 @@ class _Loader:
 
     # ---------------------------------------------------------------- environment files, profiles
 
-    def _environment_files(self, root: Node, environment: Mapping[str, str]) -> Node:
+    def _environment_files(self, root: Node) -> Node:
         services = root.get("services")
         if services is None:
             return root
@@ -487,74 +479,60 @@ class _Loader:
         for name, service in mapping(services).items():
             path = child_path("services", name)
             if "env_file" in mapping(service):
-                service = self._with_env_files(service, path, environment)
+                service = _beneath(service, "environment", self._env_files(service, path))
             if "label_file" in mapping(service):
-                service = self._with_label_files(service, path)
+                service = _beneath(service, "labels", self._label_files(service, path))
             done[name] = service
-        return root.replaced({**mapping(root), "services": services.replaced(done)})
+        return root.having({"services": services.replaced(done)})
 
-    def _with_env_files(self, service: Node, path: str, environment: Mapping[str, str]) -> Node:
-        said = service.get("environment")
-        own = mapping(said)
-
+    def _env_files(self, service: Node, path: str) -> dict[str, Node]:
         def lookup(name: str) -> str | None:
-            if name in environment:
-                return environment[name]
-            mine = own.get(name)
+            if name in self._environment:
+                return self._environment[name]
+            mine = below(service, "environment", name)
             return mine.value if mine is not None and isinstance(mine.value, str) else None
 
         found: dict[str, Node] = {}
         values: dict[str, str] = {}
         for index, entry in enumerate(sequence(service.get("env_file"))):
-            file = entry.get("path")
+            file, required, form = entry.get("path"), entry.get("required"), entry.get("format")
             if file is None:
                 continue
-            required = entry.get("required")
-            must = required is None or required.value is not False
             name = self._found(file.text())
-            if not must and not self._disk.has(name):
+            if required is not None and required.value is False and not self._disk.has(name):
                 continue
-            raw = entry.get("format")
-            try:
+            with self._reported(f"{path}.env_file[{index}]", file):
                 source = read_env_file(name, None, self._disk)
-                if raw is not None and raw.value == "raw":
-                    values.update(dotenv.parse_raw(source, lookup))
-                else:
-                    values.update(dotenv.parse(source, lookup, values))
-            except ComposeErrors as error:
-                for problem in error.problems:
-                    at = problem.position if problem.position.line else file.pos
-                    self._report.error(problem.message, f"{path}.env_file[{index}]", at)
+                raw = form is not None and form.value == "raw"
+                values |= dotenv.parse_raw(source, lookup) if raw else dotenv.parse(source, lookup, values)
             found = {name: Node(value, file.pos) for name, value in values.items()}
-        position = said.pos if said is not None else service.pos
-        keys = said.keys if said is not None else None
-        merged = Node({**found, **own}, position, keys)
-        return service.replaced({**mapping(service), "environment": merged})
+        return found
 
-    def _with_label_files(self, service: Node, path: str) -> Node:
-        said = service.get("labels")
+    def _label_files(self, service: Node, path: str) -> dict[str, Node]:
         found: dict[str, Node] = {}
         known: dict[str, str] = {}
         for index, file in enumerate(sequence(service.get("label_file"))):
-            try:
+            with self._reported(f"{path}.label_file[{index}]", file):
                 values = dotenv.parse(read_env_file(self._found(file.text()), None, self._disk), known.get)
-            except ComposeErrors as error:
-                for problem in error.problems:
-                    at = problem.position if problem.position.line else file.pos
-                    self._report.error(problem.message, f"{path}.label_file[{index}]", at)
-                continue
-            known.update(values)
-            found.update({name: Node(value, file.pos) for name, value in values.items()})
-        position = said.pos if said is not None else service.pos
-        merged = Node({**found, **mapping(said)}, position, said.keys if said is not None else None)
-        return service.replaced({**mapping(service), "labels": merged})
+                known |= values
+                found |= {name: Node(value, file.pos) for name, value in values.items()}
+        return found
 
-    def _profiles(
-        self, root: Node, chosen: Sequence[str], environment: Mapping[str, str]
-    ) -> tuple[Node, dict[str, Node]]:
+    @contextmanager
+    def _reported(self, path: str, file: Node) -> Generator[None, None, None]:
+        """What is wrong with a file of variables is told at its line, or else where it is named."""
+        try:
+            yield
+        except ComposeErrors as error:
+            for problem in error.problems:
+                self._report.error(
+                    problem.message, path, problem.position if problem.position.line else file.pos
+                )
+
+    def _profiles(self, root: Node, chosen: Sequence[str]) -> tuple[Node, dict[str, Node]]:
         """The root with the enabled services, and those that no chosen profile enables."""
         if not chosen:
-            chosen = [part.strip() for part in environment.get("COMPOSE_PROFILES", "").split(",")]
+            chosen = [part.strip() for part in self._environment.get("COMPOSE_PROFILES", "").split(",")]
         services = root.get("services")
         enabled: dict[str, Node] = {}
         disabled: dict[str, Node] = {}
@@ -564,14 +542,12 @@ class _Loader:
             (enabled if on else disabled)[name] = service
         if services is None or not disabled:
             return root, {}
-        return root.replaced({**mapping(root), "services": services.replaced(enabled)}), disabled
+        return root.having({"services": services.replaced(enabled)}), disabled
 
     # ----------------------------------------------------------------------------------- the result
 
-    def _project(
-        self, root: Node, disabled: Mapping[str, Node], name: str, environment: Mapping[str, str]
-    ) -> Project:
-        project = Project(
+    def _project(self, root: Node, disabled: Mapping[str, Node], name: str) -> Project:
+        return Project(
             name=name,
             directory=self._directory,
             services=Typed(root.get("services"), model.Service, "services"),
@@ -581,31 +557,25 @@ class _Loader:
             secrets=Typed(root.get("secrets"), model.FileObject, "secrets"),
             configs=Typed(root.get("configs"), model.FileObject, "configs"),
             models=Typed(root.get("models"), model.LanguageModel, "models"),
-            environment=environment,
+            environment=self._environment,
             warnings=tuple(self._report.warnings),
             files=tuple(self._read),
             variables=tuple(self._variables.values()),
             contents={
-                **self._contents("secret", root.get("secrets"), environment),
-                **self._contents("config", root.get("configs"), environment),
+                (kind, key): self._content(node)
+                for kind in ("secret", "config")
+                for key, node in mapping(root.get(f"{kind}s")).items()
             },
             tree=root,
         )
-        self._report.check()
-        return project
 
-    def _contents(
-        self, kind: str, node: Node | None, environment: Mapping[str, str]
-    ) -> dict[tuple[str, str], Content]:
-        return {(kind, name): self._content(child, environment) for name, child in mapping(node).items()}
-
-    def _content(self, node: Node, environment: Mapping[str, str]) -> Content:
+    def _content(self, node: Node) -> Content:
         """A secret's or config's bytes. What is missing matters only to whoever deploys it."""
         content, variable, file = node.get("content"), node.get("environment"), node.get("file")
         if content is not None:
             return Content(content.text().encode())
         if variable is not None:
-            value = environment.get(variable.text())
+            value = self._environment.get(variable.text())
             if value is None:
                 return Content(missing=f"variable {variable.text()} is not set")
             return Content(value.encode(errors="surrogateescape"))

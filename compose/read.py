@@ -14,7 +14,7 @@ from typing import Any, cast
 
 import yaml
 
-from compose.errors import ComposeErrors, Position, Problem, Source
+from compose.errors import ComposeErrors, Position, Problem, Source, refusal
 from compose.tree import Node, Scalar
 
 MAX_BYTES = 4 * 1024 * 1024
@@ -36,18 +36,8 @@ _BOOLS = {
 _INTEGER = re.compile(r"[-+]?(?:0|[1-9][0-9_]*|0[0-7_]+|0o[0-7_]+|0b[01_]+|0x[0-9a-fA-F_]+)\Z")
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9][0-9_]*(?:\.[0-9_]*)?)(?:[eE][-+]?[0-9]+)?\Z")
 _SPECIAL_FLOATS = {
-    ".inf": float("inf"),
-    ".Inf": float("inf"),
-    ".INF": float("inf"),
-    "+.inf": float("inf"),
-    "+.Inf": float("inf"),
-    "+.INF": float("inf"),
-    "-.inf": float("-inf"),
-    "-.Inf": float("-inf"),
-    "-.INF": float("-inf"),
-    ".nan": float("nan"),
-    ".NaN": float("nan"),
-    ".NAN": float("nan"),
+    **{f"{sign}.{word}": float(f"{sign}inf") for sign in ("", "+", "-") for word in ("inf", "Inf", "INF")},
+    **{f".{word}": float("nan") for word in ("nan", "NaN", "NAN")},
 }
 _CORE = "tag:yaml.org,2002:"
 
@@ -59,7 +49,9 @@ def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") 
     Raises ComposeErrors with the line and column of the first byte that is not UTF-8.
     """
     if len(data) > MAX_BYTES:
-        raise _fatal(Source(name), f"file is too large: {len(data)} bytes, at most {MAX_BYTES} are read")
+        raise refusal(
+            f"file is too large: {len(data)} bytes, at most {MAX_BYTES} are read", Position(Source(name))
+        )
     encoding = "utf-8"
     for mark, known in _BOMS:
         if data.startswith(mark):
@@ -73,7 +65,7 @@ def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") 
         column = len(before.rsplit(b"\n", 1)[-1].decode("utf-8", "replace")) + 1
         source = Source(name, data.decode(encoding, "replace"), directory)
         message = f"not valid {encoding.upper()}: byte 0x{data[error.start]:02x}; save the file as UTF-8"
-        raise ComposeErrors([Problem(message, "", Position(source, line, column))]) from None
+        raise refusal(message, Position(source, line, column)) from None
     return Source(name, text, directory)
 
 
@@ -95,10 +87,6 @@ def documents(source: Source, budget: Budget | None = None) -> list[Node]:
         raise ComposeErrors([_yaml_problem(source, error)]) from None
     except yaml.YAMLError as error:
         raise ComposeErrors([_reader_problem(source, error)]) from None
-
-
-def _fatal(source: Source, message: str, line: int = 0, column: int = 0) -> ComposeErrors:
-    return ComposeErrors([Problem(message, "", Position(source, line, column))])
 
 
 def _yaml_problem(source: Source, error: yaml.MarkedYAMLError) -> Problem:
@@ -252,18 +240,15 @@ class _Reader:
         mark = event.start_mark
         return Position(self._source, mark.line + 1, mark.column + 1)
 
-    def _fail(self, position: Position, message: str) -> ComposeErrors:
-        return ComposeErrors([Problem(message, "", position)])
-
     def _count(self, amount: int, position: Position) -> None:
         self._nodes += amount
         self._budget.left -= amount
         if self._budget.left < 0:
             message = f"the files of the project hold more than {MAX_PROJECT_NODES} values together"
-            raise self._fail(position, message)
+            raise refusal(message, position)
         if self._nodes > MAX_NODES:
-            raise self._fail(
-                position, f"the file holds more than {MAX_NODES} values once its aliases are followed"
+            raise refusal(
+                f"the file holds more than {MAX_NODES} values once its aliases are followed", position
             )
 
     def _scalar(self, event: yaml.ScalarEvent, stack: list[_Open]) -> Node | None:
@@ -293,33 +278,33 @@ class _Reader:
         return Node(self._tagged(tag, text, position), position)
 
     def _tagged(self, tag: str, text: str, position: Position) -> Scalar:
-        name = tag.removeprefix(_CORE) if tag.startswith(_CORE) else tag
+        name = tag.removeprefix(_CORE)
         if name in ("str", "!", "timestamp"):
             return text
         if name == "binary":
-            raise self._fail(position, "binary values are not supported: write text")
+            raise refusal("binary values are not supported: write text", position)
         if name in ("int", "float", "bool", "null"):
             value = resolve_plain(text)
             if name == "float" and isinstance(value, int):
                 return float(value)
             expected = {"int": int, "float": float, "bool": bool, "null": type(None)}[name]
             if type(value) is not expected:
-                raise self._fail(position, f'"{text}" is not a value of type !!{name}')
+                raise refusal(f'"{text}" is not a value of type !!{name}', position)
             return value
-        raise self._fail(position, f'unknown tag "{tag}": only !reset and !override are known')
+        raise refusal(f'unknown tag "{tag}": only !reset and !override are known', position)
 
     def _open(self, event: Any, stack: list[_Open], is_mapping: bool) -> None:
         position = self._position(event)
         self._count(1, position)
         if len(stack) >= MAX_DEPTH:
-            raise self._fail(position, f"nested more than {MAX_DEPTH} levels deep")
+            raise refusal(f"nested more than {MAX_DEPTH} levels deep", position)
         tag: str = event.tag or ""
         if tag in (_CORE + "map", _CORE + "seq", "!"):
             tag = ""
         if tag not in ("", "!reset", "!override"):
-            raise self._fail(position, f'unknown tag "{tag}": only !reset and !override are known')
+            raise refusal(f'unknown tag "{tag}": only !reset and !override are known', position)
         if stack and stack[-1].entries is not None and stack[-1].key is None:
-            raise self._fail(position, "a mapping's key must be a string, not a collection")
+            raise refusal("a mapping's key must be a string, not a collection", position)
         if event.anchor:
             self._recursive.add(event.anchor)
             self._anchors.pop(event.anchor, None)
@@ -343,7 +328,7 @@ class _Reader:
         sources = merged.value if isinstance(merged.value, list) else [merged]
         for origin in sources:
             if not isinstance(origin.value, dict):
-                raise self._fail(merged.pos, "<< takes a mapping or a list of mappings")
+                raise refusal("<< takes a mapping or a list of mappings", merged.pos)
             for key, child in origin.value.items():
                 if key not in entries:
                     entries[key] = child
@@ -353,10 +338,10 @@ class _Reader:
         position = self._position(event)
         name = event.anchor or ""
         if name in self._recursive:
-            raise self._fail(position, f"alias *{name} stands inside its own anchor")
+            raise refusal(f"alias *{name} stands inside its own anchor", position)
         known = self._anchors.get(name)
         if known is None:
-            raise self._fail(position, f"alias *{name} has no anchor &{name} before it")
+            raise refusal(f"alias *{name} has no anchor &{name} before it", position)
         node, size = known
         self._count(size, position)
         top = stack[-1] if stack else None
@@ -368,9 +353,9 @@ class _Reader:
 
     def _check_key(self, value: object, text: str, position: Position) -> None:
         if isinstance(value, (dict, list)):
-            raise self._fail(position, "a mapping's key must be a string, not a collection")
+            raise refusal("a mapping's key must be a string, not a collection", position)
         if not isinstance(value, str):
-            raise self._fail(position, f'key {text or "null"} is not a string: write "{text}" in quotes')
+            raise refusal(f'key {text or "null"} is not a string: write "{text}" in quotes', position)
 
     def _set_key(self, top: _Open, key: str, position: Position) -> None:
         if key in top.keys:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Protocol
 
 from compose import dotenv
-from compose.errors import NOWHERE, ComposeErrors, Position, Problem, Source
+from compose.errors import NOWHERE, Position, Source, refusal
 from compose.read import MAX_BYTES, decode
 
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
@@ -51,7 +51,23 @@ class Disk:
     """This machine's file system."""
 
     def read(self, path: str, most: int) -> bytes:
-        return _read_most(path, most)
+        """Pipes are read as far as somebody writes: one that is silent for a while is an OSError, so that a FIFO in the
+        place of a file holds nobody up."""
+        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
+        with open(descriptor, "rb", buffering=0) as file:
+            if stat.S_ISREG(os.fstat(descriptor).st_mode):
+                return file.read(most)
+            data = bytearray()
+            poll = select.poll()
+            poll.register(descriptor, select.POLLIN | select.POLLHUP)
+            while len(data) < most:
+                if not poll.poll(PIPE_PATIENCE * 1000):
+                    raise OSError(errno.ETIMEDOUT, "nobody writes into this pipe")
+                piece = os.read(descriptor, min(most - len(data), 1 << 20))
+                if not piece:
+                    break
+                data += piece
+            return bytes(data)
 
     def has(self, path: str) -> bool:
         return Path(path).exists()
@@ -138,12 +154,8 @@ def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path,
         if main is not None:
             override = next((place / name for name in OVERRIDE_FILES if (place / name).is_file()), None)
             return (main,) if override is None else (main, override)
-    raise ComposeErrors(
-        [
-            Problem(
-                f"no Compose file in {start} or above it: name one (-f, for a stack -c), or create {DEFAULT_FILES[0]}"
-            )
-        ]
+    raise refusal(
+        f"no Compose file in {start} or above it: name one (-f, for a stack -c), or create {DEFAULT_FILES[0]}"
     )
 
 
@@ -180,42 +192,18 @@ def read_env_file(path: str, asked_at: Position | None, disk: Files = DISK) -> S
     return decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
 
 
-def _read_most(path: str, most: int) -> bytes:
-    """A file's first bytes. Pipes are read as far as somebody writes: one that is silent for a while is an OSError,
-    so that a FIFO in the place of a file holds nobody up."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
-    with open(descriptor, "rb", buffering=0) as file:
-        if stat.S_ISREG(os.fstat(descriptor).st_mode):
-            return file.read(most)
-        pieces: list[bytes] = []
-        left = most
-        poll = select.poll()
-        poll.register(descriptor, select.POLLIN | select.POLLHUP)
-        while left > 0:
-            if not poll.poll(PIPE_PATIENCE * 1000):
-                raise OSError(errno.ETIMEDOUT, "nobody writes into this pipe")
-            piece = os.read(descriptor, min(left, 1 << 20))
-            if not piece:
-                break
-            pieces.append(piece)
-            left -= len(piece)
-        return b"".join(pieces)
-
-
 def read_bytes(path: str, asked_at: Position | None, limit: int = MAX_BYTES, disk: Files = DISK) -> bytes:
     """A file's bytes, at most `limit`. Raises ComposeErrors."""
     try:
         data = disk.read(path, limit + 1)
     except OSError as error:
         message = f"cannot read {path}: {(error.strerror or str(error)).lower()}"
-        raise ComposeErrors([Problem(message, "", asked_at or NOWHERE)]) from None
+        raise refusal(message, asked_at or NOWHERE) from None
     except ValueError:
-        raise ComposeErrors(
-            [Problem(f"{path!r} is not a path", "", asked_at or Position(Source("-")))]
-        ) from None
+        raise refusal(f"{path!r} is not a path", asked_at or Position(Source("-"))) from None
     if len(data) > limit:
         message = f"{path} is larger than {limit} bytes"
-        raise ComposeErrors([Problem(message, "", asked_at or Position(Source(path)))])
+        raise refusal(message, asked_at or Position(Source(path)))
     return data
 
 
