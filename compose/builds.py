@@ -97,8 +97,7 @@ class Builds:
             elif kind == "service":
                 self._report.error(
                     f'service "{other}" has no "build" that can be done before this one',
-                    child_path(f"{child_path('services', name)}.build.additional_contexts", key),
-                    self._project.position("services", name, "build", "additional_contexts", key),
+                    *self._project.place("services", name, "build", "additional_contexts", key),
                 )
         return contexts, tuple(bases)
 

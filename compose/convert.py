@@ -47,13 +47,10 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.validate import JOINING, MAX_CONFIG, MAX_SECRET
 
 _CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 """Words of `restart` that docker compose takes for a condition, too."""
-JOINING = ("service:", "container:")
-"""What a namespace that is another container's begins with."""
-MAX_SECRET = 500 * 1024
-MAX_CONFIG = 1000 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,8 +134,8 @@ class _Converter:
             configs=tuple(self._config(name, what, data) for name, what, data in configs),
             external_networks=external_networks,
             external_volumes=external_volumes,
-            external_secrets=self._external(self._project.secrets, self._used("secrets")),
-            external_configs=self._external(self._project.configs, self._used("configs")),
+            external_secrets=self._external("secret", self._project.secrets),
+            external_configs=self._external("config", self._project.configs),
             builds=tuple(builds),
             warnings=(*self._project.warnings, *self._report.warnings),
         )
@@ -148,6 +145,9 @@ class _Converter:
     def _scoped(self, key: str, name: str) -> str:
         """The full name of a resource: what the file says, else the stack's name in front of its key."""
         return name if name and name != f"{self._project.name}_{key}" else f"{self._stack}_{key}"
+
+    def _at(self, service: str, *steps: str | int) -> tuple[str, Position]:
+        return self._project.place("services", service, *steps)
 
     def _full(self, service: str) -> str:
         return f"{self._stack}_{service}"
@@ -177,19 +177,15 @@ class _Converter:
         """With the label by which the managers know a project's service from a stack's."""
         if not self._one_machine:
             return spec
-        container = spec.task.container
-        container = replace(container, labels={**container.labels, PROJECT_LABEL: self._stack})
-        return replace(spec, task=replace(spec.task, container=container))
+        return parts.with_container(spec, labels={**spec.task.container.labels, PROJECT_LABEL: self._stack})
 
     def _service(self, name: str, service: model.Service) -> ServiceSpec:
-        path = child_path("services", name)
         deploy = service.deploy or model.Deploy()
         image = service.image or image_name(self._stack, name)
         if not _IMAGE.fullmatch(image):
             self._report.error(
                 f'"{image}" is not the name of an image: write [registry/]name[:tag][@digest] in small letters',
-                f"{path}.image",
-                self._project.position("services", name, "image"),
+                *self._at(name, "image"),
             )
         extra = service.pyswarm or model.Pyswarm()
         mode = self._mode(service, deploy, extra)
@@ -198,12 +194,12 @@ class _Converter:
             name=self._full(name),
             labels={**deploy.labels, **self._labels, IMAGE_LABEL: image},
             task=TaskSpec(
-                container=self._container(name, path, service, image),
+                container=self._container(name, service, image),
                 resources=parts.resources(service, deploy),
-                restart=self._restart(name, path, service, deploy, mode, extra),
+                restart=self._restart(name, service, deploy, mode, extra),
                 placement=placement,
                 networks=self._attachments(name, service),
-                log_driver=self._log_driver(name, path, service),
+                log_driver=self._log_driver(name, service),
                 runtime=service.runtime,
             ),
             mode=mode,
@@ -211,7 +207,7 @@ class _Converter:
             rollback=parts.update(deploy.rollback_config, None),
             endpoint=EndpointSpec(
                 mode=cast(Literal["vip", "dnsrr"], deploy.endpoint_mode or "vip"),  # the schema's enum
-                ports=self._ports(name, path, service, deploy),
+                ports=self._ports(name, service, deploy),
             ),
             depends_on=tuple(
                 Dependency(
@@ -234,8 +230,7 @@ class _Converter:
         )
 
     def _mode(self, service: model.Service, deploy: model.Deploy, extra: model.Pyswarm) -> ServiceMode:
-        count = deploy.replicas if deploy.replicas is not None else service.scale
-        count = 1 if count is None else count
+        count = parts.count(service)
         kind = deploy.mode or "replicated"
         if extra.schedule is not None and not kind.endswith("-job"):
             kind = f"{kind}-job"
@@ -246,13 +241,7 @@ class _Converter:
         return ServiceMode(kind="global" if kind == "global" else "global-job")
 
     def _restart(
-        self,
-        name: str,
-        path: str,
-        service: model.Service,
-        deploy: model.Deploy,
-        mode: ServiceMode,
-        extra: model.Pyswarm,
+        self, name: str, service: model.Service, deploy: model.Deploy, mode: ServiceMode, extra: model.Pyswarm
     ) -> RestartPolicy:
         """deploy.restart_policy, else `restart`, else Swarm's default; a one-shot that others wait for
         and every job must not run again after it succeeded."""
@@ -264,8 +253,7 @@ class _Converter:
             if job and condition == "any":
                 self._report.warn(
                     'a job is not restarted after success: "any" counts as on-failure',
-                    f"{path}.deploy.restart_policy.condition",
-                    self._project.position("services", name, "deploy", "restart_policy", "condition"),
+                    *self._at(name, "deploy", "restart_policy", "condition"),
                 )
                 condition = "on-failure"
             policy = RestartPolicy(
@@ -280,13 +268,13 @@ class _Converter:
             policy = replace(policy, max_delay=extra.restart_max_delay)
         return policy
 
-    def _log_driver(self, name: str, path: str, service: model.Service) -> Driver | None:
+    def _log_driver(self, name: str, service: model.Service) -> Driver | None:
         driver = parts.log_driver(service.logging)
         if driver is not None and (text := problem(driver)):
-            self._report.error(text, f"{path}.logging", self._project.position("services", name, "logging"))
+            self._report.error(text, *self._at(name, "logging"))
         return driver
 
-    def _container(self, name: str, path: str, service: model.Service, image: str) -> ContainerSpec:
+    def _container(self, name: str, service: model.Service, image: str) -> ContainerSpec:
         no_new_privileges, security_opt = parts.security(service.security_opt)
         return ContainerSpec(
             image=image,
@@ -307,7 +295,7 @@ class _Converter:
             stop_signal=service.stop_signal,
             stop_grace_period=service.stop_grace_period,
             healthcheck=parts.healthcheck(service.healthcheck),
-            mounts=self._mounts(name, path, service),
+            mounts=self._mounts(name, service),
             secrets=self._references("secret", service.secrets, self._project.secrets),
             configs=self._references("config", service.configs, self._project.configs),
             hosts=tuple(parts.host(entry) for entry in service.extra_hosts),
@@ -332,9 +320,9 @@ class _Converter:
             ulimits=tuple(parts.ulimit(name, value) for name, value in sorted(service.ulimits.items())),
             sysctls=service.sysctls,
             shm_size=service.shm_size,
-            pids_mode=self._namespace(name, path, "pid", service.pid or ""),
-            ipc_mode=self._namespace(name, path, "ipc", service.ipc),
-            uts_mode=self._namespace(name, path, "uts", service.uts),
+            pids_mode=self._namespace(name, "pid", service.pid or ""),
+            ipc_mode=self._namespace(name, "ipc", service.ipc),
+            uts_mode=self._namespace(name, "uts", service.uts),
             cgroup_mode=service.cgroup,
             cgroup_parent=service.cgroup_parent,
             userns_mode=service.userns_mode,
@@ -345,10 +333,10 @@ class _Converter:
             post_start=tuple(parts.hook(hook) for hook in service.post_start),
             pre_stop=tuple(parts.hook(hook) for hook in service.pre_stop),
             mac_address=service.mac_address,
-            network_mode=self._network_mode(name, path, service),
+            network_mode=self._network_mode(name, service),
         )
 
-    def _namespace(self, name: str, path: str, key: str, value: str) -> str:
+    def _namespace(self, name: str, key: str, value: str) -> str:
         """A namespace by the full name of the service that it is shared with: both run on one node."""
         kind, _, other = value.partition(":")
         if kind not in ("service", "container"):
@@ -358,8 +346,7 @@ class _Converter:
         if other not in self._services:
             self._report.error(
                 f'"{value}" is no container of this file: name a service of it as "service:NAME"',
-                f"{path}.{key}",
-                self._project.position("services", name, key),
+                *self._at(name, key),
             )
         return f"service:{self._full(other)}"
 
@@ -372,18 +359,16 @@ class _Converter:
         )
         return next(names, "")
 
-    def _network_mode(self, name: str, path: str, service: model.Service) -> str:
+    def _network_mode(self, name: str, service: model.Service) -> str:
         mode = service.network_mode
-        own = self._own_network(service)
-        if own:
+        if own := self._own_network(service):
             return own
         if mode.startswith(JOINING):
-            return self._namespace(name, path, "network_mode", mode)
+            return self._namespace(name, "network_mode", mode)
         if mode not in ("", "bridge", "default"):
             self._report.warn(
                 f'network mode "{mode}" is not known: the stack\'s default network is used',
-                f"{path}.network_mode",
-                self._project.position("services", name, "network_mode"),
+                *self._at(name, "network_mode"),
             )
         return ""
 
@@ -405,8 +390,7 @@ class _Converter:
             if fixed and not parts.single(service):
                 self._report.warn(
                     f"address {fixed[0]} can be given to one task only: the others wait for it",
-                    f"{child_path('services', name)}.networks.{key}",
-                    self._project.position("services", name, "networks", key),
+                    *self._at(name, "networks", key),
                 )
             names = [*said.aliases, name, *self._link_aliases.get(name, ())]
             if service.container_name:
@@ -435,35 +419,29 @@ class _Converter:
         if not found or not parts.single(service):
             self._report.warn(
                 "ignored: it is for a service of one task on a network of the stack",
-                f"{child_path('services', name)}.mac_address",
-                self._project.position("services", name, "mac_address"),
+                *self._at(name, "mac_address"),
             )
             return tuple(found)
         first = max(found, key=lambda each: each.priority)
         own = replace(first, mac_address=first.mac_address or service.mac_address)
         return tuple(own if each is first else each for each in found)
 
-    def _ports(
-        self, name: str, path: str, service: model.Service, deploy: model.Deploy
-    ) -> tuple[PortConfig, ...]:
+    def _ports(self, name: str, service: model.Service, deploy: model.Deploy) -> tuple[PortConfig, ...]:
         ports: list[PortConfig] = []
         if service.ports and service.network_mode.startswith(JOINING):
             self._report.error(
                 f'the service has the network of "{service.network_mode}": publish its ports there',
-                f"{path}.ports",
-                self._project.position("services", name, "ports"),
+                *self._at(name, "ports"),
             )
             return ()
         if service.ports and self._own_network(service):
             self._report.warn(
                 '"ports" has no effect: the service has no network of the cluster to publish from',
-                f"{path}.ports",
-                self._project.position("services", name, "ports"),
+                *self._at(name, "ports"),
             )
             return ()
         for index, port in enumerate(service.ports):
-            place = f"{path}.ports[{index}]"
-            at = self._project.position("services", name, "ports", index)
+            place, at = self._at(name, "ports", index)
             if deploy.endpoint_mode == "dnsrr" and port.mode == "ingress":
                 self._report.error(
                     "endpoint_mode dnsrr has no address to publish on: use mode: host", place, at
@@ -487,7 +465,7 @@ class _Converter:
             self._report.error(f"{message}: choose another, or mode: host", place, at, (("first", first[1]),))
 
     def _own_network(self, service: model.Service) -> str:
-        """ "host" or "none" when the service is on no network of the cluster."""
+        """`host` or `none` when the service is on no network of the cluster."""
         if service.network_mode in OWN_NETWORKS:
             return service.network_mode
         external = [self._project.networks[key] for key in service.networks]
@@ -496,20 +474,23 @@ class _Converter:
 
     # ------------------------------------------------------------------------------------- mounts
 
-    def _mounts(self, name: str, path: str, service: model.Service) -> tuple[Mount, ...]:
+    def _mounts(self, name: str, service: model.Service) -> tuple[Mount, ...]:
         mounts = [self._mount(mount) for mount in service.volumes]
         if service.use_api_socket:
             mounts.append(Mount(type="bind", source=docker_socket.PATHS[0], target=docker_socket.PATHS[0]))
         for index, entry in enumerate(service.tmpfs):
-            mounts.append(self._tmpfs(entry, f"{path}.tmpfs[{index}]", name))
+            try:
+                mounts.append(tmpfs(entry))
+            except Invalid as error:
+                self._report.error(str(error), self._at(name, "tmpfs", index)[0], self._at(name, "tmpfs")[1])
         known = {mount.target for mount in mounts}
-        for mount in self._borrowed(name, path, service, frozenset((name,))):
+        for mount in self._borrowed(name, service, frozenset((name,))):
             if mount.target not in known:
                 known.add(mount.target)
                 mounts.append(mount)
         return tuple(mounts)
 
-    def _borrowed(self, name: str, path: str, service: model.Service, seen: frozenset[str]) -> list[Mount]:
+    def _borrowed(self, name: str, service: model.Service, seen: frozenset[str]) -> list[Mount]:
         """The mounts that `volumes_from` adds."""
         mounts: list[Mount] = []
         for entry in service.volumes_from:
@@ -517,13 +498,12 @@ class _Converter:
             if source == "container" or source not in self._services:
                 self._report.warn(
                     f'"{entry}" has no effect: volumes of containers outside the stack are not mounted',
-                    f"{path}.volumes_from",
-                    self._project.position("services", name, "volumes_from"),
+                    *self._at(name, "volumes_from"),
                 )
             elif source not in seen:
                 other = self._services[source]
                 theirs = [self._mount(mount) for mount in other.volumes]
-                theirs += self._borrowed(source, child_path("services", source), other, seen | {source})
+                theirs += self._borrowed(source, other, seen | {source})
                 mounts += [replace(mount, read_only=True) if access == "ro" else mount for mount in theirs]
         return mounts
 
@@ -572,14 +552,6 @@ class _Converter:
             volume_driver=driver,
         )
 
-    def _tmpfs(self, entry: str, path: str, name: str) -> Mount:
-        """`/path[:option,...]`, as `docker run --tmpfs` takes it."""
-        try:
-            return tmpfs(entry)
-        except Invalid as error:
-            self._report.error(str(error), path, self._project.position("services", name, "tmpfs"))
-            return Mount(type="tmpfs")
-
     def _references(
         self, kind: str, mounts: Sequence[model.FileMount], known: Mapping[str, model.FileObject]
     ) -> tuple[FileReference, ...]:
@@ -627,15 +599,13 @@ class _Converter:
                     if lan
                     else ""
                 ),
-                f"{child_path('networks', key)}.driver",
-                self._project.position("networks", key, "driver"),
+                *self._project.place("networks", key, "driver"),
             )
             driver = "overlay"
         if network.ipam.driver not in ("", "default"):
             self._report.warn(
                 "has no effect: the managers give out the addresses",
-                f"{child_path('networks', key)}.ipam.driver",
-                self._project.position("networks", key, "ipam", "driver"),
+                *self._project.place("networks", key, "ipam", "driver"),
             )
         return NetworkSpec(
             name=self._scoped(key, network.name),
@@ -687,36 +657,30 @@ class _Converter:
             refusals.check_volume(key, made[-1], self._project, self._report)
         return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
 
-    def _used(self, kind: Literal["secrets", "configs"]) -> frozenset[str]:
-        mounts = [
-            mount
-            for service in self._services.values()
-            for mount in (service.secrets if kind == "secrets" else service.configs)
-        ]
-        return frozenset(mount.source for mount in mounts)
-
-    def _external(self, entries: Mapping[str, model.FileObject], used: frozenset[str]) -> tuple[str, ...]:
-        return tuple(
-            sorted(
-                self._scoped(key, entry.name)
-                for key, entry in entries.items()
-                if entry.external and key in used
-            )
+    def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:
+        services = self._services.values()
+        return frozenset(
+            m.source for each in services for m in (each.secrets if kind == "secret" else each.configs)
         )
+
+    def _external(
+        self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]
+    ) -> tuple[str, ...]:
+        names = (self._scoped(key, entries[key].name) for key in self._used(kind) if entries[key].external)
+        return tuple(sorted(names))
 
     def _file_objects(
         self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]
     ) -> list[tuple[str, model.FileObject, bytes]]:
         """Name, definition and data of each secret or config to create, by name."""
         limit = MAX_SECRET if kind == "secret" else MAX_CONFIG
-        used = self._used("secrets" if kind == "secret" else "configs")
+        used = self._used(kind)
         found: list[tuple[str, model.FileObject, bytes]] = []
         for key, entry in entries.items():
             if entry.external:
                 continue
             content = self._project.contents[(kind, key)]
-            path = child_path(f"{kind}s", key)
-            at = self._project.position(f"{kind}s", key)
+            path, at = self._project.place(f"{kind}s", key)
             if content.missing:
                 if key in used:
                     self._report.error(content.missing, path, at)

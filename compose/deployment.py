@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from compose.convert import StackSpecs, convert_stack
+from compose.parts import with_container
 from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in
 from compose.project import Project
 from pyswarm.api import DeployRequest, DeployResponse
@@ -35,8 +36,7 @@ def specs_of(project: Project, stack: str) -> StackSpecs:
 
 def with_tag(spec: ServiceSpec) -> ServiceSpec:
     """With docker's default tag, so that the image can be told from its pinned form."""
-    container = replace(spec.task.container, image=tagged(spec.task.container.image))
-    return replace(spec, task=replace(spec.task, container=container))
+    return with_container(spec, image=tagged(spec.task.container.image))
 
 
 def request_of(specs: StackSpecs, *, prune: bool = False, resolve_image: str = "always") -> DeployRequest:

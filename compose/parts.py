@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Literal, cast
+from dataclasses import replace
+from typing import Any, Literal, cast
 
 from compose import model
 from pyswarm.specs import (
@@ -22,6 +23,7 @@ from pyswarm.specs import (
     ResourceRequirements,
     Resources,
     RestartPolicy,
+    ServiceSpec,
     SpreadPreference,
     Ulimit,
     UpdateConfig,
@@ -29,11 +31,22 @@ from pyswarm.specs import (
 )
 
 
+def with_container(spec: ServiceSpec, **changes: Any) -> ServiceSpec:
+    """The spec with other values in fields of its container (`Any`: each has a type of its own)."""
+    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **changes)))
+
+
+def count(service: model.Service) -> int:
+    """How many tasks a service asks for."""
+    said = service.deploy.replicas if service.deploy is not None else None
+    return next((each for each in (said, service.scale) if each is not None), 1)
+
+
 def single(service: model.Service) -> bool:
     """Whether a service has at most one task at a time."""
-    deploy = service.deploy or model.Deploy()
-    count = deploy.replicas if deploy.replicas is not None else service.scale
-    return not deploy.mode.startswith("global") and (count is None or count <= 1)
+    return count(service) <= 1 and not (
+        service.deploy is not None and service.deploy.mode.startswith("global")
+    )
 
 
 def published(text: str) -> range:
@@ -213,7 +226,7 @@ def host(entry: str) -> str:
 
 def capability(name: str) -> str:
     upper = name.upper()
-    return upper if upper in ("ALL", "CAP_ALL") or upper.startswith("CAP_") else f"CAP_{upper}"
+    return upper if upper == "ALL" or upper.startswith("CAP_") else f"CAP_{upper}"
 
 
 def security(options: Sequence[str]) -> tuple[bool, tuple[str, ...]]:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
 from compose.convert import StackSpecs
+from compose.parts import with_container
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid
 from pyswarm.message import own_fields
@@ -24,7 +25,6 @@ from pyswarm.specs import (
     NetworkSpec,
     SecretSpec,
     ServiceSpec,
-    TaskSpec,
     VolumeSpec,
 )
 
@@ -77,7 +77,7 @@ class Version:
     """Known already, or made up for one that is to be made."""
 
 
-Versions = Mapping[tuple[Kind, str], Version]
+Versions = Mapping[Key, Version]
 """By kind, and name in the Compose file."""
 
 
@@ -143,7 +143,7 @@ def plan_stack(
     order = _waves(graph)
     names = {network.id: network.spec.name for network in current.networks}
     known = versions or {}
-    changes: dict[tuple[Kind, str], Change] = {}
+    changes: dict[Key, Change] = {}
     for kind in KINDS:
         have = {object_.spec.name: object_ for object_ in _objects(current, kind)}
         for spec in _specs(desired, kind):
@@ -166,7 +166,7 @@ def plan_stack(
 def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
     """What the managers' answer to a trial of the request says of its secrets and configs: it names them in
     the request's order."""
-    found: dict[tuple[Kind, str], Version] = {}
+    found: dict[Key, Version] = {}
     asked: tuple[tuple[Kind, Sequence[SecretSpec | ConfigSpec]], ...] = (
         ("secret", request.secrets),
         ("config", request.configs),
@@ -198,7 +198,7 @@ def dependency_graph(desired: StackSpecs) -> nx.DiGraph[Key]:
     return graph
 
 
-def _needs(service: ServiceSpec) -> list[tuple[Kind, str]]:
+def _needs(service: ServiceSpec) -> list[Key]:
     container = service.task.container
     used: tuple[tuple[Kind, list[str]], ...] = (
         ("network", [attachment.target for attachment in service.task.networks]),
@@ -228,29 +228,15 @@ def _rank(key: Key) -> tuple[int, str]:
 
 
 def _specs(desired: StackSpecs, kind: Kind) -> Sequence[Spec]:
-    by_kind: Mapping[Kind, Sequence[Spec]] = {
-        "network": desired.networks,
-        "volume": desired.volumes,
-        "secret": desired.secrets,
-        "config": desired.configs,
-        "service": desired.services,
-    }
-    return by_kind[kind]
+    return getattr(desired, f"{kind}s")
 
 
 def _objects(current: StackState, kind: Kind) -> Sequence[Object]:
-    by_kind: Mapping[Kind, Sequence[Object]] = {
-        "network": current.networks,
-        "volume": current.volumes,
-        "secret": current.secrets,
-        "config": current.configs,
-        "service": current.services,
-    }
-    return by_kind[kind]
+    return getattr(current, f"{kind}s")
 
 
 def _removals(
-    desired: StackSpecs, current: StackState, changes: Mapping[tuple[Kind, str], Change]
+    desired: StackSpecs, current: StackState, changes: Mapping[Key, Change]
 ) -> list[tuple[Change, ...]]:
     """What belongs to the stack and is no longer named: services first, then what they used. Volumes hold
     data: they stay."""
@@ -316,12 +302,9 @@ def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
         )
 
     container = spec.task.container
-    container = replace(
-        container,
-        secrets=renamed("secret", container.secrets),
-        configs=renamed("config", container.configs),
+    return with_container(
+        spec, secrets=renamed("secret", container.secrets), configs=renamed("config", container.configs)
     )
-    return replace(spec, task=replace(spec.task, container=container))
 
 
 def _change(kind: Kind, spec: Spec, have: Object | None, names: Mapping[str, str]) -> Change:
@@ -356,7 +339,7 @@ def _change(kind: Kind, spec: Spec, have: Object | None, names: Mapping[str, str
 def _service_change(spec: ServiceSpec, have: Service, names: Mapping[str, str]) -> Change:
     old, new = _comparable(have.spec, names), _comparable(spec, names)
     if _same_image(old.task.container.image, new.task.container.image):
-        old = _with_image(old, new.task.container.image)
+        old = with_container(old, image=new.task.container.image)
     new = replace(new, task=replace(new.task, force_update=old.task.force_update))
     if spec.autoscale is not None and old.autoscale is not None and old.mode.kind == new.mode.kind:
         within = spec.autoscale.min <= old.mode.replicas <= spec.autoscale.max
@@ -377,23 +360,11 @@ def _service_change(spec: ServiceSpec, have: Service, names: Mapping[str, str]) 
 
 def _comparable(spec: ServiceSpec, names: Mapping[str, str]) -> ServiceSpec:
     """The spec without what the managers add: ids instead of names, credentials."""
-    task = spec.task
-    container = replace(
-        task.container,
-        secrets=_by_name(task.container.secrets),
-        configs=_by_name(task.container.configs),
-    )
-    networks = tuple(
-        sorted(
-            (
-                replace(attachment, target=names.get(attachment.target, attachment.target))
-                for attachment in task.networks
-            ),
-            key=lambda attachment: attachment.target,
-        )
-    )
-    cleaned: TaskSpec = replace(task, container=container, networks=networks, registry_auth="")
-    return replace(spec, task=cleaned)
+    container = spec.task.container
+    spec = with_container(spec, secrets=_by_name(container.secrets), configs=_by_name(container.configs))
+    named = (replace(each, target=names.get(each.target, each.target)) for each in spec.task.networks)
+    networks = tuple(sorted(named, key=lambda attachment: attachment.target))
+    return replace(spec, task=replace(spec.task, networks=networks, registry_auth=""))
 
 
 def _by_name(references: Sequence[FileReference]) -> tuple[FileReference, ...]:
@@ -406,11 +377,6 @@ def _by_name(references: Sequence[FileReference]) -> tuple[FileReference, ...]:
 def _same_image(old: str, new: str) -> bool:
     """Whether `old` is `new`, pinned to a digest."""
     return "@" not in new and old.partition("@")[0] == new
-
-
-def _with_image(spec: ServiceSpec, image: str) -> ServiceSpec:
-    container = replace(spec.task.container, image=image)
-    return replace(spec, task=replace(spec.task, container=container))
 
 
 def diff(old: object, new: object, path: str = "") -> tuple[FieldChange, ...]:

@@ -12,7 +12,7 @@ import yaml
 
 from compose.errors import Position, Problem
 from compose.interpolate import Variable
-from compose.tree import Node, below, mapping, plain, sequence
+from compose.tree import Node, below, child_path, mapping, plain, sequence
 
 if TYPE_CHECKING:
     from compose.model import FileObject, LanguageModel, Network, Service, Volume
@@ -66,6 +66,13 @@ class Project:
             else:
                 break
         return position
+
+    def place(self, *steps: str | int) -> tuple[str, Position]:
+        """The same with the path as messages have it, `services.web.ports[0]`: what a `Report` takes."""
+        path = ""
+        for step in steps:
+            path = f"{path}[{step}]" if isinstance(step, int) else child_path(path, step)
+        return path, self.position(*steps)
 
     def canonical(self, *, escape: bool = True, keep_env_files: bool = False) -> dict[str, object]:
         """What `docker compose config --format json` prints, as plain values.

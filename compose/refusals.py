@@ -8,7 +8,6 @@ from collections.abc import Sequence
 
 from compose.errors import Report
 from compose.project import Project
-from compose.tree import child_path
 from pyswarm import validate
 from pyswarm.address_pools import checked_pools
 from pyswarm.errors import Invalid
@@ -49,10 +48,7 @@ def check_service(name: str, spec: ServiceSpec, project: Project, report: Report
         start, steps = next(((start, steps) for start, steps in _PLACES if text.startswith(start)), ("", ()))
         mount = _MOUNT.match(text)
         index = (int(mount[1]),) if mount and int(mount[1]) < len(project.services[name].volumes) else ()
-        path = ".".join((child_path("services", name), *steps)) + "".join(f"[{each}]" for each in index)
-        report.error(
-            text.removeprefix(f"{start}: "), path, project.position("services", name, *steps, *index)
-        )
+        report.error(text.removeprefix(f"{start}: "), *project.place("services", name, *steps, *index))
 
 
 def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -> None:
@@ -61,7 +57,7 @@ def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -
         validate.volume(spec)
     except Invalid as error:
         text = str(error).removeprefix(f"invalid volume {spec.name!r}: ")
-        report.error(text, child_path("volumes", key), project.position("volumes", key))
+        report.error(text, *project.place("volumes", key))
 
 
 def check_network(key: str, spec: NetworkSpec, project: Project, report: Report) -> None:
@@ -70,4 +66,4 @@ def check_network(key: str, spec: NetworkSpec, project: Project, report: Report)
         checked_pools(spec)
     except Invalid as error:
         text = str(error).removeprefix(f"network {spec.name}: ")
-        report.error(text, f"{child_path('networks', key)}.ipam", project.position("networks", key, "ipam"))
+        report.error(text, *project.place("networks", key, "ipam"))

@@ -67,7 +67,7 @@ _IMAGE = re.compile(
     r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*"
     r"(?::[\w][\w.-]{0,127})?(?:@[a-z0-9]+:[0-9a-f]{32,})?"
 )
-_OTHERS = ("service:", "container:")
+JOINING = ("service:", "container:")
 """What a namespace that is another container's begins with."""
 ULIMITS = (
     *("as", "core", "cpu", "data", "fsize", "locks", "memlock", "msgqueue", "nice", "nofile", "nproc", "rss"),
@@ -300,7 +300,7 @@ def _container(container: ContainerSpec, problems: Problems) -> None:
         ("uts", container.uts_mode, ("private", "host")),
         ("userns_mode", container.userns_mode, ("host",)),
     ):
-        if value and value not in allowed and not (name != "userns_mode" and value.startswith(_OTHERS)):
+        if value and value not in allowed and not (name != "userns_mode" and value.startswith(JOINING)):
             problems.append(f"{name}: {value!r} is none of {', '.join(allowed)}")
     if container.storage_opt:
         problems.append("storage_opt: the writable layer has no size limit")
