@@ -33,51 +33,34 @@ class Attribute:
         """As written in the file; "" for the attribute's own name."""
 
 
-def _attribute(shape: object) -> Attribute:
-    """One of its own: what is said of it is said nowhere else."""
-    if not isinstance(shape, Attribute):
-        return Attribute(cast("Shape[Any]", shape))
-    new = Attribute(shape.shape)
-    new.default, new.key, new.optional, new.required = (
-        shape.default,
-        shape.key,
-        shape.optional,
-        shape.required,
-    )
-    return new
-
-
-def _typed(attribute: Attribute) -> Any:
-    """For the type checker an attribute is a shape of its type."""
-    return attribute
+def _attribute(shape: Any, **said: object) -> Any:
+    """A new one, of which this is said too. (`Any`: for the type checker an attribute is a shape of its type.)"""
+    made = Attribute(shape)
+    if isinstance(shape, Attribute):
+        said = {name: getattr(shape, name) for name in Attribute.__slots__} | said
+    for name, value in said.items():
+        setattr(made, name, value)
+    return made
 
 
 def given(shape: Shape[T], default: T) -> Shape[T]:
     """With another value for a file that does not say it."""
-    made = _attribute(shape)
-    made.default = default
-    return _typed(made)
+    return _attribute(shape, default=default)
 
 
 def maybe(shape: Shape[T]) -> Shape[T | None]:
     """None when the file does not say it."""
-    made = _attribute(shape)
-    made.default, made.optional = None, True
-    return _typed(made)
+    return _attribute(shape, default=None, optional=True)
 
 
 def need(shape: Shape[T]) -> Shape[T]:
     """The file has to say it."""
-    made = _attribute(shape)
-    made.required = True
-    return _typed(made)
+    return _attribute(shape, required=True)
 
 
 def called(key: str, shape: Shape[T]) -> Shape[T]:
     """Named otherwise in the file."""
-    made = _attribute(shape)
-    made.key = key
-    return _typed(made)
+    return _attribute(shape, key=key)
 
 
 def of(part: type[P]) -> Shape[P]:

@@ -115,26 +115,16 @@ def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
         if not isinstance(done.value, dict):
             return done
         missing = {key: lift(value, done) for key, value in defaults.items() if key not in done.value}
-        return done.replaced({**done.value, **missing}) if missing else done
+        return done.having(missing)
 
     return Custom(fields.expected, read, fields)
 
 
 def _lift_ports(ports: list[dict[str, str | int]], at: Node) -> list[Node]:
     """Ports as nodes; what a range's ports have in common is shared."""
-    known: dict[str | int, Node] = {}
-    for port in ports[:1]:
-        known = {value: Node(value, at.pos, None, "", at.via) for value in port.values()}
-    return [
-        Node(
-            {key: known.get(value) or Node(value, at.pos, None, "", at.via) for key, value in port.items()},
-            at.pos,
-            None,
-            "",
-            at.via,
-        )
-        for port in ports
-    ]
+    known = {value: lift(value, at) for value in ports[0].values()}
+    entries = ({key: known.get(value) or lift(value, at) for key, value in port.items()} for port in ports)
+    return [Node(each, at.pos, via=at.via) for each in entries]
 
 
 def ports(port: Shape[A]) -> Shape[list[A]]:
@@ -175,12 +165,12 @@ def mounts(mount: Shape[A]) -> Shape[list[A]]:
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = mount.read(node, path, report)
-        kind = mapping(done).get("type")
-        for key in _KINDS if kind is not None and kind.text() in _KINDS else ():
-            if kind is not None and key in mapping(done) and kind.text() != key:
-                report.warn(
-                    f'"{key}" is ignored for a mount of type {kind.text()}', path, done.key_position(key)
-                )
+        kind = done.get("type")
+        if kind is not None and kind.text() in _KINDS:
+            for key in _KINDS:
+                if key != kind.text() and key in mapping(done):
+                    message = f'"{key}" is ignored for a mount of type {kind.text()}'
+                    report.warn(message, path, done.key_position(key))
         return done
 
     return ListOf(ShortOrObj("a string or a mapping", read_volume, Custom(mount.expected, read, mount)))
@@ -189,10 +179,8 @@ def mounts(mount: Shape[A]) -> Shape[list[A]]:
 def devices(device: Shape[A]) -> Shape[list[A]]:
     def read(node: Node, path: str, report: Report) -> Node:
         done = device.read(node, path, report)
-        source = mapping(done).get("source")
-        if isinstance(done.value, dict) and source is not None and "target" not in done.value:
-            return done.replaced({**done.value, "target": source})
-        return done
+        source = done.get("source")
+        return done if source is None or "target" in mapping(done) else done.having({"target": source})
 
     return ListOf(ShortOrObj("a string or a mapping", read_device, Custom("a mapping", read, device)))
 
@@ -201,11 +189,9 @@ def file_mounts(fields: Shape[A], directory: str = "") -> Shape[list[A]]:
     """Secrets or configs of a service; `directory` is where the target is by default ("" says nothing)."""
 
     def finish(node: Node) -> Node:
-        entries = mapping(node)
-        source = entries.get("source")
-        if directory and source is not None and isinstance(source.value, str) and "target" not in entries:
-            target = source.replaced(f"{directory}/{source.value}")
-            return node.replaced({**entries, "target": target})
+        source = node.get("source")
+        if directory and source is not None and isinstance(source.value, str) and node.get("target") is None:
+            return node.having({"target": source.replaced(f"{directory}/{source.value}")})
         return node
 
     def short(node: Node, _text: str, _path: str, _report: Report) -> Node:
@@ -233,7 +219,7 @@ def device_request(fields: Shape[A]) -> Shape[A]:
         if "count" in entries and "device_ids" in entries:
             report.error('"count" and "device_ids" exclude each other', path, done.key_position("count"))
         elif isinstance(done.value, dict) and "count" not in entries and "device_ids" not in entries:
-            return done.replaced({**entries, "count": Node(-1, done.pos)})
+            return done.having({"count": Node(-1, done.pos)})
         return done
 
     return Custom("a mapping", read, fields)

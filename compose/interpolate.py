@@ -204,15 +204,8 @@ def _collect(template: str, found: dict[str, Variable], depth: int) -> None:
             start = end + 1
             if name:
                 kind = operator[-1:]
-                found.setdefault(
-                    name,
-                    Variable(
-                        name,
-                        kind == "?",
-                        rest if kind == "-" else "",
-                        rest if kind == "+" else "",
-                    ),
-                )
+                default, alternate = rest if kind == "-" else "", rest if kind == "+" else ""
+                found.setdefault(name, Variable(name, kind == "?", default, alternate))
                 _collect(rest, found, depth + 1)
         elif not template.startswith("$$", dollar):
             match = _NAME.match(template, dollar + 1)

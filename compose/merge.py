@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from compose.errors import Report
-from compose.tree import Node, Scalar, changed, child_path, mapping, sequence, type_name
+from compose.tree import Node, Rules, Scalar, changed, child_path, mapping, sequence, type_name
 
 Merge = Callable[[Node, Node], Node]
 Key = Callable[[Node], object]
@@ -127,29 +127,9 @@ RULES: dict[str, Merge] = {
 """Path pattern -> how two values merge. Lists of plain values that are not named here drop repeats."""
 
 
-class _Rule:
-    """RULES as a tree, so that a walk needs no matching of patterns."""
-
-    __slots__ = ("children", "merge")
-
-    def __init__(self) -> None:
-        self.children: dict[str, _Rule] = {}
-        self.merge: Merge | None = None
-
-
-def _compile() -> _Rule:
-    root = _Rule()
-    for pattern, merge in RULES.items():
-        rule = root
-        for segment in pattern.split("."):
-            rule = rule.children.setdefault(segment, _Rule())
-        rule.merge = merge
-    return root
-
-
-_ROOT = _compile()
+_ROOT = Rules(RULES)
 _SERVICE = _ROOT.children["services"].children["*"]
-_EXTENSION = _Rule()
+_EXTENSION = Rules[Merge]({})
 """Below an `x-` key nothing has a meaning: mappings merge, lists append."""
 _EXTENSION.children["*"] = _EXTENSION
 
@@ -176,22 +156,21 @@ class _Merger:
     def __init__(self, report: Report) -> None:
         self._report = report
 
-    def merge(self, base: Node, over: Node, rule: _Rule | None, path: str) -> Node:
-        if over.tag == "!override":
-            return over
-        if rule is not None and rule.merge is replace:
+    def merge(self, base: Node, over: Node, rules: Rules[Merge] | None, path: str) -> Node:
+        rule = rules.rule if rules is not None else None
+        if over.tag == "!override" or rule is replace:
             return over
         if over.value is None and isinstance(base.value, (dict, list)) and over.tag != "!reset":
             return base
-        if rule is not None and rule.merge is not None:
+        if rule is not None:
             both = isinstance(base.value, list) and isinstance(over.value, list)
-            return rule.merge(base, over) if both else over
+            return rule(base, over) if both else over
         if isinstance(base.value, dict) and isinstance(over.value, dict):
             if path.endswith(".logging") and self._drivers_differ(base, over):
                 return over
-            return self._mappings(base, over, rule, path)
+            return self._mappings(base, over, rules, path)
         if isinstance(base.value, list) and isinstance(over.value, list):
-            return append(base, over) if rule is _EXTENSION else _BY_VALUE(base, over)
+            return append(base, over) if rules is _EXTENSION else _BY_VALUE(base, over)
         if base.value is not None and _kind(base) is not _kind(over):
             self._report.error(
                 f"cannot merge {type_name(over.value)} over {type_name(base.value)}",
@@ -207,7 +186,7 @@ class _Merger:
         mine, theirs = base.get("driver"), over.get("driver")
         return mine is not None and theirs is not None and mine.value != theirs.value
 
-    def _mappings(self, base: Node, over: Node, rule: _Rule | None, path: str) -> Node:
+    def _mappings(self, base: Node, over: Node, rules: Rules[Merge] | None, path: str) -> Node:
         entries = dict(mapping(base))
         keys = dict(base.keys or {})
         for key, child in mapping(over).items():
@@ -218,11 +197,7 @@ class _Merger:
             if key not in entries:
                 entries[key] = child
                 continue
-            below = None
-            if key.startswith("x-") and key != "x-pyswarm":
-                below = _EXTENSION
-            elif rule is not None:
-                below = rule.children.get(key) or rule.children.get("*")
+            below = _EXTENSION if key.startswith("x-") and key != "x-pyswarm" else rules and rules.at(key)
             entries[key] = self.merge(entries[key], child, below, child_path(path, key))
         return Node(entries, over.pos, keys, base.tag, over.via)
 

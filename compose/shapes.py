@@ -2,7 +2,7 @@
 
 A `Shape` takes a node as written (after variables were filled in), reports every mistake in it with its
 place, and returns the long form: short syntaxes expanded, numbers and booleans out of strings, sizes in
-bytes, durations as Go prints them. The tables in `compose.schema` are made of these.
+bytes, durations as Go prints them. The tables in `compose.model` are made of these.
 """
 
 from __future__ import annotations
@@ -66,6 +66,11 @@ def wrong_type(shape: str, node: Node, path: str, report: Report, hint: str = ""
     return node
 
 
+def in_quotes(node: Node) -> str:
+    """The hint for a number or a boolean where a string is meant; "" for anything else."""
+    return f': write "{written(node)}" in quotes' if isinstance(node.value, (int, float)) else ""
+
+
 def shown(value: object) -> str:
     """A value in a message, cut to a readable length."""
     text = str(value)
@@ -111,10 +116,7 @@ class Text(Shape[str]):
             return node
         if value is None and self._nullable:
             return node
-        hint = ""
-        if isinstance(value, (bool, int, float)):
-            hint = f': write "{written(node)}" in quotes'
-        return wrong_type(self.expected, node, path, report, hint)
+        return wrong_type(self.expected, node, path, report, in_quotes(node))
 
 
 class AnyScalarText(Shape[str]):
@@ -130,9 +132,7 @@ class AnyScalarText(Shape[str]):
         value = node.value
         if isinstance(value, str):
             return node
-        if isinstance(value, bool) and not self._booleans:
-            return wrong_type(self.expected, node, path, report)
-        if isinstance(value, (int, float)):
+        if isinstance(value, (int, float)) and (self._booleans or not isinstance(value, bool)):
             return node.replaced(scalar_text(value))
         if value is None and self._nullable:
             return node.replaced("")
@@ -266,8 +266,7 @@ class Size(Shape[int]):
         elif self._numbers and self._is_number(value):
             size = int(value) if abs(value) < 2**63 else 2**63
         else:
-            hint = f': write "{written(node)}" in quotes' if isinstance(value, (int, float)) else ""
-            return wrong_type(self.expected, node, path, report, hint)
+            return wrong_type(self.expected, node, path, report, in_quotes(node))
         if size < 0 and not self._negative:
             return wrong_value(f"{size} is below 0", node, path, report)
         if abs(size) >= 2**63:
@@ -507,11 +506,6 @@ class MapOrList(Shape[dict[str, A]]):
                 report.error("a name must not be empty", path, node.key_position(key))
         return entries
 
-    def _listed_name(self, name: str, item: Node, place: str, report: Report) -> None:
-        if self._variables and name[-1:].isspace():
-            message = f'"{shown(name)}" ends with a space: write {shown(name.rstrip())}=value'
-            wrong_value(message, item, place, report)
-
     def _from_list(self, node: Node, value: list[Node], path: str, report: Report) -> Node:
         entries: dict[str, Node] = {}
         keys = {}
@@ -519,14 +513,15 @@ class MapOrList(Shape[dict[str, A]]):
             text = item.value
             place = f"{path}[{index}]"
             if not isinstance(text, str):
-                hint = f': write "{written(item)}" in quotes' if isinstance(text, (int, float)) else ""
-                wrong_type("a string", item, place, report, hint)
+                wrong_type("a string", item, place, report, in_quotes(item))
                 continue
             name, equals, rest = text.partition(self._separator)
             if not name:
                 report.error(f'"{shown(text)}" has no name before "{self._separator}"', place, item.pos)
                 continue
-            self._listed_name(name, item, place, report)
+            if self._variables and name[-1:].isspace():
+                message = f'"{shown(name)}" ends with a space: write {shown(name.rstrip())}=value'
+                wrong_value(message, item, place, report)
             entries[name] = item.replaced(rest if equals else self.bare)
             keys[name] = item.pos
         return Node(entries, node.pos, keys, node.tag)

@@ -7,8 +7,8 @@ import posixpath
 import re
 
 from compose.errors import Report
-from compose.shapes import shown, wrong_type, wrong_value
-from compose.tree import Node, written
+from compose.shapes import in_quotes, shown, wrong_type, wrong_value
+from compose.tree import Node
 from compose.units import parse_integer
 
 MAX_PORTS = 16_384
@@ -72,7 +72,7 @@ def parse_port(text: str) -> list[dict[str, str | int]]:
 
 
 def _host_ip(text: str) -> str:
-    address = text[1:-1] if text.startswith("[") and text.endswith("]") else text
+    address = bare_address(text)
     if text.replace(":", "").isdecimal() and text.count(":") < 2:
         raise ShortSyntaxError(f'"{shown(text)}" is one number too many: write [ADDRESS:]PUBLISHED:TARGET')
     if ":" in text and address is text:
@@ -122,9 +122,7 @@ def parse_volume(text: str) -> dict[str, object]:
     mount: dict[str, object] = {"type": "bind" if is_path(source) else "volume"}
     if source:
         mount["source"] = source
-    mount["target"] = posixpath.normpath(target) if target.startswith("/") else target
-    if target.startswith("//"):
-        mount["target"] = posixpath.normpath("/" + target.lstrip("/"))
+    mount["target"] = posixpath.normpath("/" + target.lstrip("/")) if target.startswith("/") else target
     _volume_options(mount, sections[2].split(",") if len(sections) == 3 else [])
     return mount
 
@@ -314,10 +312,7 @@ def read_command(node: Node, path: str, report: Report) -> Node:
     if isinstance(value, list):
         for index, item in enumerate(value):
             if not isinstance(item.value, str):
-                hint = ""
-                if isinstance(item.value, (bool, int, float)):
-                    hint = f': write "{written(item)}" in quotes'
-                wrong_type("a string", item, f"{path}[{index}]", report, hint)
+                wrong_type("a string", item, f"{path}[{index}]", report, in_quotes(item))
         return node
     if not isinstance(value, str):
         return wrong_type("a string or a list", node, path, report)
@@ -338,10 +333,7 @@ def read_test(node: Node, path: str, report: Report) -> Node:
     """A health check's test: a line for the shell, or a list that starts with CMD, CMD-SHELL or NONE."""
     value = node.value
     if isinstance(value, str):
-        return Node(
-            [Node("CMD-SHELL", node.pos, None, "", node.via), Node(value, node.pos, None, "", node.via)],
-            node.pos,
-        )
+        return lift(["CMD-SHELL", value], node)
     if not isinstance(value, list):
         return wrong_type("a string or a list", node, path, report)
     for index, item in enumerate(value):

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
-from compose.tree import Node
+from compose.tree import Node, Rules
 
 Kind = Literal["differs", "warned", "refused"]
 
@@ -103,25 +103,7 @@ SUPPORT: Mapping[str, Support] = {
 }
 
 
-class _Rule:
-    __slots__ = ("children", "support")
-
-    def __init__(self) -> None:
-        self.children: dict[str, _Rule] = {}
-        self.support: Support | None = None
-
-
-def _compile() -> _Rule:
-    root = _Rule()
-    for pattern, support in SUPPORT.items():
-        rule = root
-        for segment in pattern.split("."):
-            rule = rule.children.setdefault(segment, _Rule())
-        rule.support = support
-    return root
-
-
-_ROOT = _compile()
+_ROOT = Rules(SUPPORT)
 
 
 def warned(root: Node) -> Iterator[tuple[str, Node, Node, str]]:
@@ -137,23 +119,21 @@ def without_effect(root: Node) -> Iterator[tuple[str, Node, Node, Support]]:
     yield from _walk(root, _ROOT, "")
 
 
-def _walk(node: Node, rule: _Rule, path: str) -> Iterator[tuple[str, Node, Node, Support]]:
+def _walk(node: Node, rules: Rules[Support], path: str) -> Iterator[tuple[str, Node, Node, Support]]:
     value = node.value
     if isinstance(value, dict):
         for key, child in value.items():
-            below = rule.children.get(key) or rule.children.get("*")
+            below = rules.at(key)
             if below is None:
                 continue
             place = f"{path}.{key}" if path else key
-            if below.support is not None and below.support.kind != "differs" and _says_something(child):
-                yield place, node, child, below.support
+            if below.rule is not None and below.rule.kind != "differs" and _says_something(child):
+                yield place, node, child, below.rule
             if below.children:
                 yield from _walk(child, below, place)
-    elif isinstance(value, list):
-        below = rule.children.get("*")
-        if below is not None:
-            for index, child in enumerate(value):
-                yield from _walk(child, below, f"{path}[{index}]")
+    elif isinstance(value, list) and (below := rules.at("*")) is not None:
+        for index, child in enumerate(value):
+            yield from _walk(child, below, f"{path}[{index}]")
 
 
 def _says_something(node: Node) -> bool:

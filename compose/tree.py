@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from typing import Generic, TypeVar
 
 from compose.errors import NOWHERE, Position
 
 Scalar = str | int | float | bool | None
+T = TypeVar("T")
 
 
 class Node:
@@ -109,6 +111,24 @@ def changed(node: Node, pattern: str, change: Callable[[Node], Node]) -> Node:
     if isinstance(node.value, list):
         return node.replaced([changed(item, rest, change) for item in node.value])
     return node
+
+
+class Rules(Generic[T]):
+    """A table from such patterns to rules as a tree, which a pass walks beside the file's."""
+
+    __slots__ = ("children", "rule")
+
+    def __init__(self, table: Mapping[str, T]) -> None:
+        self.children: dict[str, Rules[T]] = {}
+        self.rule: T | None = None
+        for pattern, rule in table.items():
+            rules = self
+            for step in pattern.split("."):
+                rules = rules.children.setdefault(step, Rules({}))
+            rules.rule = rule
+
+    def at(self, key: str) -> Rules[T] | None:
+        return self.children.get(key) or self.children.get("*")
 
 
 def plain(node: Node) -> object:
