@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from pyswarm.objects import Service, Task, TaskState
+from pyswarm.tasks import by_slot, is_job, last_made, of_service, running, wanted
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,34 +21,31 @@ class ServiceCounts:
 
 def count_tasks(service: Service, tasks: Sequence[Task]) -> ServiceCounts:
     """The counts that `service ls` shows, from the service's own tasks."""
-    mode = service.spec.mode
-    iteration = service.job_status.iteration if service.job_status else 0
-    job = mode.kind in ("replicated-job", "global-job")
-    running = desired = completed = 0
-    for task in tasks:
-        if task.service_id != service.id or (job and (task.job_iteration or 0) != iteration):
-            continue
-        running += task.status.state == TaskState.RUNNING and task.desired_state <= TaskState.COMPLETE
-        completed += task.status.state == TaskState.COMPLETE
-        limit = TaskState.COMPLETE if job else TaskState.RUNNING
-        desired += task.desired_state <= limit and not (job and task.status.state == TaskState.COMPLETE)
-    if not job:
-        completed = _done(service, tasks)
-        desired = max(0, (service.replicas if mode.kind == "replicated" else desired) - completed)
-    elif mode.kind == "replicated-job":
-        desired = mode.max_concurrent
-    return ServiceCounts(running, desired, completed)
+    mode, mine = service.spec.mode, of_service(service, tasks)
+    up = sum(running(task) and wanted(task) for task in mine)
+    if is_job(service):
+        completed = sum(map(_complete, mine))
+        left = sum(wanted(task) and not _complete(task) for task in mine)
+        return ServiceCounts(up, mode.max_concurrent if mode.kind == "replicated-job" else left, completed)
+    completed = _done(service, mine)
+    asked = (
+        service.replicas
+        if mode.kind == "replicated"
+        else sum(t.desired_state <= TaskState.RUNNING for t in mine)
+    )
+    return ServiceCounts(up, max(0, asked - completed), completed)
+
+
+def _complete(task: Task | None) -> bool:
+    return task is not None and task.status.state == TaskState.COMPLETE
 
 
 def _done(service: Service, tasks: Iterable[Task]) -> int:
     """The slots whose last task has ended well and gets no successor."""
     if service.spec.task.restart.condition == "any":
         return 0
-    newest: dict[tuple[int, str], Task] = {}
-    for task in sorted(tasks, key=lambda each: (each.meta.created_at, each.id)):
-        if task.service_id == service.id and task.desired_state < TaskState.REMOVE:
-            newest[task.slot, "" if task.slot else task.node_id] = task
-    return sum(task.status.state == TaskState.COMPLETE for task in newest.values())
+    slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)
+    return sum(_complete(last_made(slot)) for slot in slots)
 
 
 def counts_of(services: Iterable[Service], tasks: Iterable[Task]) -> dict[str, ServiceCounts]:

@@ -11,16 +11,15 @@ from dataclasses import dataclass
 
 from pyswarm import human
 from pyswarm.convergence.progress import Progress, assess
-from pyswarm.hindrances import advice, way_out
+from pyswarm.hindrances import advice, way_out, why_ended
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
-from pyswarm.tasks import lost
+from pyswarm.tasks import PAUSED_UPDATE, WENT_WRONG, by_slot, lost
 from pyswarm.up_to_date import Known
 from pyswarm.volume_state import copied_at, failing, on_its_way
 
 RECENT = 3600.0
 """Seconds for which a service that runs well again is asked after what ended before."""
-_FAILED = (TaskState.FAILED, TaskState.REJECTED, TaskState.ORPHANED)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +63,7 @@ def service(found: Service, cluster: Cluster) -> Answer:
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
     """The same, by who has its tasks and its progress already."""
     name = found.spec.name
-    failures = sorted((t for t in tasks if t.status.state in _FAILED), key=lambda t: -t.status.timestamp)
+    failures = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     last = failures[0] if failures else None
     volumes = _volumes_of(found, tasks, cluster)
     data = [text for each in volumes for text in _failover(each, cluster)]
@@ -129,11 +128,8 @@ def _short_of(progress: Progress, tasks: Sequence[Task], cluster: Cluster) -> st
 
 def _since(tasks: Iterable[Task], cluster: Cluster) -> float:
     """Since when a slot is without a running task: the longest; 0 for none."""
-    slots: dict[tuple[int, str], list[Task]] = {}
-    for task in tasks:
-        slots.setdefault((task.slot, "" if task.slot else task.node_id), []).append(task)
     empty: list[float] = []
-    for group in slots.values():
+    for group in by_slot(tasks):
         nodes = [cluster.known.node(t.node_id) for t in group if t.status.state == TaskState.RUNNING]
         if not all(each is not None and lost(each) for each in nodes):
             continue
@@ -172,18 +168,12 @@ def _failures(failures: Sequence[Task], tasks: Sequence[Task], cluster: Cluster)
 
 
 def _why(task: Task) -> str:
-    what = task.status
-    return (what.err or what.message or f"exit code {what.exit_code}").rstrip(".")
+    return why_ended(task).rstrip(".")
 
 
 def _update(found: Service) -> Iterable[str]:
     status = found.update_status
-    if status is not None and status.state in (
-        "paused",
-        "rollback_paused",
-        "rollback_completed",
-        "rollback_started",
-    ):
+    if status is not None and status.state in (*PAUSED_UPDATE, "rollback_completed", "rollback_started"):
         message = f": {status.message}" if status.message else ""
         yield f"Its update: {status.state.replace('_', ' ')}{message}."
 

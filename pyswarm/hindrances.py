@@ -30,6 +30,11 @@ def hindrance(task: Task, now: float) -> str:
     return f"restarts in {task.not_before - now:.0f} s{crashes}"
 
 
+def why_ended(task: Task) -> str:
+    """What a task that has ended says of it."""
+    return task.status.err or task.status.message or f"exit code {task.status.exit_code}"
+
+
 def steady(text: str) -> str:
     """A text with hindrances that stays the same while they do: that a restart is a second nearer is no news."""
     return _COUNTDOWN.sub("", text)

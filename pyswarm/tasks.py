@@ -14,6 +14,8 @@ NO_PROGRESS = "no progress for "
 """In the message of an update that was paused since nothing got further, and not since something failed."""
 SELF_ENDED = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)
 """States that a task reaches by itself, and not because it was told to stop or its node was lost."""
+WENT_WRONG = (TaskState.FAILED, TaskState.REJECTED, TaskState.ORPHANED)
+"""Ends that people are told of as failures."""
 
 
 def is_job(service: Service) -> bool:
@@ -38,6 +40,21 @@ def held_up(service: Service) -> bool:
 def slot_key(task: Task) -> str:
     """What a task is one shot of: its service's slot, or its node's copy of a global service."""
     return f"{task.service_id}/{task.slot}" if task.slot else f"{task.service_id}/@{task.node_id}"
+
+
+def by_slot(tasks: Iterable[Task]) -> list[list[Task]]:
+    """The tasks of each slot, in the order in which they come."""
+    slots: dict[str, list[Task]] = {}
+    for task in tasks:
+        slots.setdefault(slot_key(task), []).append(task)
+    return list(slots.values())
+
+
+def of_service(service: Service, tasks: Iterable[Task]) -> list[Task]:
+    """Those that count for the service now: of a job, the ones of its latest run."""
+    mine = [task for task in tasks if task.service_id == service.id]
+    iteration = service.job_status.iteration if service.job_status is not None else 0
+    return [task for task in mine if (task.job_iteration or 0) == iteration] if is_job(service) else mine
 
 
 def wanted(task: Task) -> bool:
@@ -75,7 +92,7 @@ def age_order(task: Task) -> tuple[float, bool, str]:
 
 
 def last_made(tasks: Iterable[Task]) -> Task | None:
-    """Of the runs of a container made by hand: the one that docker's clients are shown."""
+    """Of the tasks of a slot, or the runs of a container made by hand: the one that docker's clients are shown."""
     return max(tasks, key=lambda task: (task.meta.created_at, task.id), default=None)
 
 

@@ -15,11 +15,11 @@ from pyswarm.client import unbox
 from pyswarm.message import own_fields
 from pyswarm.objects import Config, Network, Node, NodeState, Object, Secret, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
+from pyswarm.tasks import WENT_WRONG
 from pyswarm.volume_state import failing, on_its_way
 
 Tone = Literal["good", "busy", "bad", "idle"]
 Said = tuple[str, Tone]
-_BAD = (TaskState.FAILED, TaskState.REJECTED, TaskState.ORPHANED)
 _STEPS = {
     TaskState.NEW: "is wanted",
     TaskState.ASSIGNED: "has a node",
@@ -111,8 +111,10 @@ def _task(task: Task, before: Task | None) -> Said | None:
     if step is None:
         return None
     code = f"exit code {status.exit_code}" if status.exit_code else ""
-    why = status.err or code if status.state in _BAD else ""
-    tone: Tone = "bad" if status.state in _BAD else "good" if status.state == TaskState.RUNNING else "idle"
+    why = status.err or code if status.state in WENT_WRONG else ""
+    tone: Tone = (
+        "bad" if status.state in WENT_WRONG else "good" if status.state == TaskState.RUNNING else "idle"
+    )
     return f"{step}: {why}" if why else step, tone
 
 

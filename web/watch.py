@@ -23,6 +23,7 @@ from pyswarm.concurrency import Background, beside
 from pyswarm.convergence.progress import Progress, assess
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
+from pyswarm.tasks import WENT_WRONG
 from pyswarm.up_to_date import Known
 from web.plain import brief
 
@@ -39,7 +40,7 @@ LINGER = 5.0
 INVITED = 60.0
 """Seconds for which they are followed for somebody who was given the page's address just now."""
 
-_FAILED = ("failed", "rejected", "orphaned")
+_FAILED = tuple(state.name.lower() for state in WENT_WRONG)
 _TRIED = re.compile(r"failed|restarts in|crash|exit")
 """In the reason of a task that was tried before."""
 

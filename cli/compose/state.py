@@ -14,6 +14,7 @@ from pyswarm import human
 from pyswarm.objects import Service, Task, TaskState, terminal
 from pyswarm.restarts import followed
 from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.tasks import by_slot, last_made
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
 """`failed` never had a process: its image is missing, a mount cannot be made, ..."""
@@ -77,15 +78,8 @@ def is_one_off(service: Service) -> bool:
 def containers(services: Sequence[Service], tasks: Iterable[Task]) -> list[Container]:
     """The containers of the services, in natural order of their names."""
     by_id = {service.id: service for service in services}
-    newest: dict[tuple[str, int, str], Task] = {}
-    for task in tasks:
-        if task.service_id not in by_id:
-            continue
-        key = (task.service_id, task.slot, "" if task.slot else task.node_id)
-        other = newest.get(key)
-        if other is None or (other.meta.created_at, other.id) < (task.meta.created_at, task.id):
-            newest[key] = task
-    found = [container_of(by_id[task.service_id], task) for task in newest.values()]
+    newest = map(last_made, by_slot(task for task in tasks if task.service_id in by_id))
+    found = [container_of(by_id[task.service_id], task) for task in newest if task is not None]
     return sorted(found, key=lambda each: (human.natural(each.name), each.task.id))
 
 

@@ -15,22 +15,24 @@ from typing import Literal
 
 from pyswarm import human
 from pyswarm.constraints import keeps_tasks, node_matches, takes_new_tasks
-from pyswarm.hindrances import FOR_A_PLACE, NOT_DEPLOYED, waits_for
+from pyswarm.hindrances import FOR_A_PLACE, NOT_DEPLOYED, waits_for, why_ended
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.restarts import fails_each_time, followed
 from pyswarm.specs import update_config
 from pyswarm.tasks import (
+    PAUSED_UPDATE,
     SELF_ENDED,
     age_order,
+    by_slot,
     fits_nowhere,
     holds_resources,
     is_global,
     is_job,
     live,
     lost,
+    of_service,
     running,
     running_since,
-    slot_key,
     updating,
     wanted,
 )
@@ -92,13 +94,9 @@ def assess(
     service: Service, tasks: Iterable[Task], now: float, known: Known, *, rolling_back: bool = False
 ) -> Progress:
     """How far `service` is. `rolling_back`: the user asked for a rollback."""
-    mine = [task for task in tasks if task.service_id == service.id]
     if service.spec.cron is not None:
-        return _scheduled(service, mine)
-    if is_job(service):
-        iteration = service.job_status.iteration if service.job_status is not None else 0
-        mine = [task for task in mine if (task.job_iteration or 0) == iteration]
-    look = _Look(service, now, known, mine)
+        return _scheduled(service, [task for task in tasks if task.service_id == service.id])
+    look = _Look(service, now, known, of_service(service, tasks))
     return _judged(look, _progress(look), rolling_back)
 
 
@@ -119,10 +117,8 @@ class _Look:
         self.known = known
         self.tasks = [task for task in tasks if not self._unconfirmed(task)]
         self._matcher = Matcher(known, service)
-        groups: dict[str, list[Task]] = {}
-        for task in sorted(self.tasks, key=lambda task: (task.slot, task.node_id if not task.slot else "")):
-            groups.setdefault(slot_key(task), []).append(task)
-        self.slots = [sorted(group, key=age_order, reverse=True) for group in groups.values()]
+        in_order = sorted(self.tasks, key=lambda task: (task.slot, task.node_id if not task.slot else ""))
+        self.slots = [sorted(slot, key=age_order, reverse=True) for slot in by_slot(in_order)]
 
     def _unconfirmed(self, task: Task) -> bool:
         """Whether the task was told to go, and its node cannot say that it has."""
@@ -200,7 +196,7 @@ def _progress(look: _Look) -> Progress:
 def _judged(look: _Look, base: Progress, rolling_back: bool) -> Progress:
     status = look.service.update_status
     state, message = (status.state, status.message) if status is not None else ("", "")
-    if state in ("paused", "rollback_paused"):
+    if state in PAUSED_UPDATE:
         why = f"service {state.replace('_', ' ')}: {message}".rstrip(": ")
         if state == "paused" and look.service.previous_spec is not None:
             why += f". `pyswarm service rollback {look.service.spec.name}` brings back what ran before"
@@ -222,7 +218,7 @@ def _name(task: Task) -> str:
 def _end_of(task: Task) -> str:
     """Why a task has ended that no other follows."""
     if task.status.state in SELF_ENDED:
-        return task.status.err or task.status.message or f"exit code {task.status.exit_code}"
+        return why_ended(task)
     return "it was taken off its node, and its restart policy makes no other"
 
 
