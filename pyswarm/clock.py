@@ -1,6 +1,6 @@
-"""Time, identifiers and chance: the only module that asks the machine for them.
+"""Time, identifiers and chance: where they come from, and how they are written.
 
-Everything else takes a `Clock` or an `IdSource`, so that tests and the simulation decide what time it is.
+Whatever decides by them takes a `Clock` or an `IdSource`, so that tests and the simulation say what time it is.
 """
 
 from __future__ import annotations
@@ -63,16 +63,13 @@ class RandomIds:
         return encode_id(self._random.getrandbits(128))
 
 
-class SeededIds:
+class SeededIds(RandomIds):
     """Reproducible identifiers for tests and the simulation."""
 
     def __init__(self, seed: int = 0) -> None:
         import random
 
         self._random = random.Random(seed)
-
-    def new_id(self) -> str:
-        return encode_id(self._random.getrandbits(128))
 
 
 def encode_id(number: int) -> str:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import difflib
 import ipaddress
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
@@ -20,14 +20,16 @@ from pyswarm.objects import Node, NodeState, Service
 
 NODE_LABEL = "node.labels."
 ENGINE_LABEL = "engine.labels."
-PLAIN_KEYS = (
-    "node.id",
-    "node.hostname",
-    "node.ip",
-    "node.role",
-    "node.platform.os",
-    "node.platform.arch",
-)
+_PLAIN: Mapping[str, Callable[[Node], str]] = {
+    "node.id": lambda node: node.id,
+    "node.hostname": lambda node: node.description.hostname,
+    "node.ip": lambda node: node.status.addr,
+    "node.role": lambda node: node.role,
+    "node.platform.os": lambda node: node.description.platform.os,
+    "node.platform.arch": lambda node: node.description.platform.architecture,
+}
+PLAIN_KEYS = tuple(_PLAIN)
+
 _PARTS = re.compile(r"^\s*(?P<key>.*?)\s*(?P<operator>==|!=)\s*(?P<value>.*?)\s*$", re.DOTALL)
 _LABEL = re.compile(r"^[A-Za-z0-9_][A-Za-z0-9_.\-/]*$")
 _VALUE = re.compile(r"^[A-Za-z0-9:\-_\s.*()?+\[\]\\^$|/]+$")
@@ -137,8 +139,8 @@ def label_of(descriptor: str, node: Node) -> str | None:
     """What the node has of something to spread over: `node.labels.X`, `engine.labels.X` ("" when it has no such label)
     or one of `PLAIN_KEYS`; None when the descriptor names something else, which spreads nothing."""
     lower = descriptor.lower()
-    if lower in PLAIN_KEYS:
-        return node.status.addr if lower == "node.ip" else _found(lower, node)
+    if lower in _PLAIN:
+        return _PLAIN[lower](node)
     if lower.startswith(NODE_LABEL) and len(lower) > len(NODE_LABEL):
         return node.spec.labels.get(descriptor[len(NODE_LABEL) :], "")
     if lower.startswith(ENGINE_LABEL) and len(lower) > len(ENGINE_LABEL):
@@ -150,24 +152,10 @@ def _holds(constraint: Constraint, node: Node) -> bool:
     key = constraint.key
     if key == "node.ip":
         return _ip_within(node.status.addr, constraint.value) == (constraint.operator == "==")
-    found, wanted = _found(key, node), constraint.value
+    found, wanted = label_of(key, node) or "", constraint.value
     if key == "node.platform.arch":
         found, wanted = normal_architecture(found), normal_architecture(wanted)
     return (found.casefold() == wanted.casefold()) == (constraint.operator == "==")
-
-
-def _found(key: str, node: Node) -> str:
-    if key == "node.id":
-        return node.id
-    if key == "node.hostname":
-        return node.description.hostname
-    if key == "node.role":
-        return node.role
-    if key == "node.platform.os":
-        return node.description.platform.os
-    if key == "node.platform.arch":
-        return node.description.platform.architecture
-    return label_of(key, node) or ""
 
 
 def _ip_within(address: str, wanted: str) -> bool:

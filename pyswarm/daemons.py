@@ -10,7 +10,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pyswarm import supervisor
@@ -54,10 +54,7 @@ def _have_group() -> None:
 
 def units(config: NodeConfig) -> Mapping[str, str]:
     """The systemd units of this node: name -> text."""
-    daemons = {"manager": "manager.main", "agent": "node_agent.main"}
-    if config.role != "manager":
-        del daemons["manager"]
-    return {f"pyswarm-{name}.service": _unit(config, name, module) for name, module in daemons.items()}
+    return {f"pyswarm-{name}.service": _unit(config, name) for name in supervisor.daemons_of(config.role)}
 
 
 def _unit_word(text: str) -> str:
@@ -67,7 +64,7 @@ def _unit_word(text: str) -> str:
     return f'"{text}"'
 
 
-def _unit(config: NodeConfig, name: str, module: str) -> str:
+def _unit(config: NodeConfig, name: str) -> str:
     python = _unit_word(sys.executable)
     return f"""[Unit]
 Description=pyswarm {name}
@@ -77,7 +74,7 @@ StartLimitIntervalSec=0
 
 [Service]
 ExecStartPre={python} -m pyswarm.tmpfs {_unit_word(config.run_dir)}
-ExecStart={python} -m {module} {_unit_word(config.state_dir)}
+ExecStart={python} -m {supervisor.MODULES[name]} {_unit_word(config.state_dir)}
 Restart=always
 RestartSec=100ms
 # Containers, their monitors and etcd's data outlive a restart of the daemon.
@@ -100,15 +97,18 @@ def _systemctl(*arguments: str) -> None:
         raise Fatal(f"systemctl {' '.join(arguments)} failed: {result.stderr.strip()}")
 
 
+def _remove_units(names: Sequence[str]) -> None:
+    if names:
+        _systemctl("disable", "--now", *names)
+    for name in names:
+        (UNIT_DIR / name).unlink(missing_ok=True)
+    _systemctl("daemon-reload")
+
+
 def stop(config: NodeConfig) -> None:
     """End the daemons and wait until they are gone; containers stay."""
     if config.service_manager == "systemd":
-        names = [name for name in units(config) if (UNIT_DIR / name).exists()]
-        if names:
-            _systemctl("disable", "--now", *names)
-        for name in names:
-            (UNIT_DIR / name).unlink(missing_ok=True)
-        _systemctl("daemon-reload")
+        _remove_units([name for name in units(config) if (UNIT_DIR / name).exists()])
         return
     deadline = time.monotonic() + STOP_TIMEOUT
     locks = {name: config.run / f"{name}.lock" for name in ("supervisor", "agent", "manager")}
@@ -140,9 +140,7 @@ def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
     elif config.role == "manager":
         start(config)
     else:
-        _systemctl("disable", "--now", UNITS[0])
-        (UNIT_DIR / UNITS[0]).unlink(missing_ok=True)
-        _systemctl("daemon-reload")
+        _remove_units(UNITS[:1])
     if config.role == "manager":
         return
     if not wait_for(lambda: not supervisor.holder(config.run / "manager.lock"), STOP_TIMEOUT):

@@ -10,7 +10,6 @@ from pyswarm.specs import PortConfig
 
 SHORT_ID = 12
 """Characters of an id in tables."""
-NEVER = 0.0
 
 
 def duration(seconds: float) -> str:

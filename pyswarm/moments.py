@@ -35,9 +35,9 @@ def moment(text: str, now: float) -> float:
 
 def parse_rfc3339(text: str, where: str = "time") -> float:
     """An RFC 3339 time as Unix seconds; nanosecond digits are accepted. Raises Invalid."""
-    head, dot, tail = text.partition(".")
+    head, _, tail = text.partition(".")
     digits = tail[: len(tail) - len(tail.lstrip("0123456789"))]
-    zone = (tail[len(digits) :] if dot else "") or ""
+    zone = tail[len(digits) :]
     try:
         moment = datetime.fromisoformat(head + (f".{digits[:6].ljust(6, '0')}" if digits else "") + zone)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Names for what was given none."""
+"""Names of objects: one for what was given none, the nearest to one that is misspelt, and filters by them."""
 
 from __future__ import annotations
 

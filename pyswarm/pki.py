@@ -146,17 +146,6 @@ def _authority(
     key_id: bytes = b"",
 ) -> x509.CertificateBuilder:
     """`key_id` is the name of the key where it has one already."""
-    usage = x509.KeyUsage(
-        digital_signature=False,
-        content_commitment=False,
-        key_encipherment=False,
-        data_encipherment=False,
-        key_agreement=False,
-        key_cert_sign=True,
-        crl_sign=True,
-        encipher_only=False,
-        decipher_only=False,
-    )
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
@@ -166,7 +155,7 @@ def _authority(
         .not_valid_before(_beginning(now, life))
         .not_valid_after(_time(now + life))
         .add_extension(x509.BasicConstraints(ca=True, path_length=path_length), critical=True)
-        .add_extension(usage, critical=True)
+        .add_extension(_key_usage(authority=True), critical=True)
         .add_extension(
             x509.SubjectKeyIdentifier(key_id)
             if key_id
@@ -218,13 +207,9 @@ def _vouches(root: x509.Certificate) -> bool:
     return length is None or length > 0
 
 
+@lru_cache(16)
 def key_id(root: bytes | str) -> str:
     """The name (hexadecimal) under which certificates refer to the key of a root that signed them."""
-    return _key_id_of(root if isinstance(root, str) else root.decode())
-
-
-@lru_cache(16)
-def _key_id_of(root: str) -> str:
     return _subject_key_id(load_certificates(root)[0]).hex()
 
 
@@ -370,7 +355,7 @@ def sign(
         .not_valid_before(_beginning(now, life))
         .not_valid_after(end)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-        .add_extension(_END_USAGE, critical=True)
+        .add_extension(_key_usage(authority=False), critical=True)
         .add_extension(_purposes(subject.role), critical=False)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
         .add_extension(_authority_key_id(issuer), critical=False)
@@ -380,17 +365,18 @@ def sign(
     return _pem(builder.sign(_load_key(root.key), hashes.SHA256())) + chain
 
 
-_END_USAGE = x509.KeyUsage(
-    digital_signature=True,
-    content_commitment=False,
-    key_encipherment=True,
-    data_encipherment=False,
-    key_agreement=False,
-    key_cert_sign=False,
-    crl_sign=False,
-    encipher_only=False,
-    decipher_only=False,
-)
+def _key_usage(*, authority: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
+        digital_signature=not authority,
+        content_commitment=False,
+        key_encipherment=not authority,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=authority,
+        crl_sign=authority,
+        encipher_only=False,
+        decipher_only=False,
+    )
 
 
 def _purposes(role: Role) -> x509.ExtendedKeyUsage:
@@ -625,8 +611,4 @@ def split(bundle: bytes | str) -> list[bytes]:
 
 def bundle(certificates: Sequence[bytes | str]) -> str:
     """Several PEM texts as one trust bundle, without repetition."""
-    seen: dict[bytes, None] = {}
-    for text in certificates:
-        for certificate in load_certificates(text):
-            seen[_pem(certificate)] = None
-    return b"".join(seen).decode()
+    return b"".join(dict.fromkeys(pem for text in certificates for pem in split(text))).decode()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from pyswarm.errors import Invalid
+from pyswarm.filters import by_key
 from pyswarm.labels import carries
 from pyswarm.moments import moment
 
@@ -30,14 +30,9 @@ class Chosen:
 
 def chosen(filters: Iterable[tuple[str, str]], now: float, *, until: bool = True) -> Chosen:
     """Read the filters. Raises Invalid for others than docker's; `until` where the age of an object counts."""
-    known = ("label", "label!", *(("until",) if until else ()))
-    pairs = list(filters)
-    for key, _ in pairs:
-        if key not in known:
-            raise Invalid(f"invalid filter {key!r}: one of {', '.join(known)}")
-    times = [moment(value, now) for key, value in pairs if key == "until"]
+    given = by_key(filters, ("label", "label!", *(("until",) if until else ())))
     return Chosen(
-        before=min(times) if times else None,
-        labels=tuple(value for key, value in pairs if key == "label"),
-        without=tuple(value for key, value in pairs if key == "label!"),
+        before=min((moment(value, now) for value in given.get("until", ())), default=None),
+        labels=tuple(given.get("label", ())),
+        without=tuple(given.get("label!", ())),
     )

@@ -122,7 +122,7 @@ def familiar(name: str) -> str:
 def _host_of(domain: str) -> str:
     if domain.startswith("["):
         return domain[1 : domain.index("]")]
-    return domain.rsplit(":", 1)[0] if ":" in domain else domain
+    return domain.rsplit(":", 1)[0]
 
 
 def insecure(domain: str, allowed: Sequence[str]) -> bool:

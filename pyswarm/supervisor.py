@@ -63,26 +63,14 @@ class Daemon:
         if adopted:
             self.pid, self.child = adopted, None
         else:
-            rotate(self.log)
             try:
-                self.child = self._spawn()
+                self.child = _spawn(MODULES[self.name], self.state, self.log)
             except BlockingIOError:  # the machine has no more processes
                 self.ended()
                 return
             self.pid = self.child.pid
         with contextlib.suppress(ProcessLookupError):
             self.pidfd = os.pidfd_open(self.pid)
-
-    def _spawn(self) -> subprocess.Popen[bytes]:
-        with self.log.open("ab") as log:
-            return subprocess.Popen(
-                [sys.executable, "-m", MODULES[self.name], str(self.state)],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                start_new_session=True,
-                cwd="/",
-            )
 
     def ended(self) -> None:
         """The process is gone: say when the next may start."""
@@ -99,6 +87,21 @@ class Daemon:
         if self.pidfd >= 0:
             with contextlib.suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self.pidfd, number)
+
+
+def _spawn(module: str, state: Path, log: Path, **variables: str) -> subprocess.Popen[bytes]:
+    """A daemon in a session of its own."""
+    rotate(log)
+    with log.open("ab") as file:
+        return subprocess.Popen(
+            [sys.executable, "-m", module, str(state)],
+            stdin=subprocess.DEVNULL,
+            stdout=file,
+            stderr=file,
+            start_new_session=True,
+            cwd="/",
+            env={**os.environ, **variables},
+        )
 
 
 _FLOCK = struct.Struct("hhqqi4x")
@@ -150,20 +153,8 @@ def ensure(state: Path, run: Path) -> None:
     """Start the supervisor if none runs: called by the daemons, so that whoever dies, the others bring back."""
     if holder(run / "supervisor.lock"):
         return
-    log_dir = state / "log"
-    log_dir.mkdir(mode=0o700, exist_ok=True)
-    rotate(log_dir / "supervisor.log")
-    with (log_dir / "supervisor.log").open("ab") as log:
-        process = subprocess.Popen(
-            [sys.executable, "-m", "pyswarm.supervisor", str(state)],
-            stdin=subprocess.DEVNULL,
-            stdout=log,
-            stderr=log,
-            start_new_session=True,
-            cwd="/",
-            env={**os.environ, "PYSWARM_DETACH": "1"},
-        )
-    process.wait()
+    (state / "log").mkdir(mode=0o700, exist_ok=True)
+    _spawn("pyswarm.supervisor", state, state / "log" / "supervisor.log", PYSWARM_DETACH="1").wait()
 
 
 async def keep(state: Path, run: Path) -> None:
@@ -247,9 +238,13 @@ def follow_role(daemons: list[Daemon], state: Path, run: Path) -> None:
     daemons += [Daemon(name, state, run) for name in wanted if name not in known]
 
 
+def daemons_of(role: str) -> list[str]:
+    """The names of the daemons that a node of this role runs."""
+    return ["manager", "agent"] if role == "manager" else ["agent"]
+
+
 def _names(state: Path) -> list[str]:
-    config = json.loads((state / "node.json").read_text())
-    return ["manager", "agent"] if config["role"] == "manager" else ["agent"]
+    return daemons_of(json.loads((state / "node.json").read_text())["role"])
 
 
 def _noted(number: int, frame: FrameType | None) -> None:
