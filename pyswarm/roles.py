@@ -9,6 +9,7 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Grant, PersonRole
 
 ROLES: tuple[PersonRole, ...] = get_args(PersonRole)
+"""Each may all that the ones before it may."""
 
 
 def grants(texts: Iterable[str]) -> tuple[Grant, ...]:

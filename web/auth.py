@@ -9,29 +9,25 @@ from typing import Literal, Protocol
 
 from pyswarm.client import Client
 from pyswarm.errors import PermissionDenied
-from pyswarm.objects import Grant
-
-Role = Literal["viewer", "operator", "admin"]
-RANK: Mapping[Role, int] = {"viewer": 0, "operator": 1, "admin": 2}
-"""Who may more may all that the ones before may."""
+from pyswarm.objects import Grant, PersonRole
+from pyswarm.roles import ROLES
 
 
 @dataclass(frozen=True, slots=True)
 class Person:
     name: str
-    role: Role
+    role: PersonRole
     stacks: tuple[str, ...] = ()
     """Those that the role is for; () is all."""
 
-    def may(self, needs: Role) -> bool:
+    def may(self, needs: PersonRole) -> bool:
         """Whether the role is enough. The control API decides which stack it is for."""
-        return RANK[self.role] >= RANK[needs]
+        return ROLES.index(self.role) >= ROLES.index(needs)
 
 
-def highest(grants: Sequence[Grant]) -> tuple[Role, tuple[str, ...]]:
+def highest(grants: Sequence[Grant]) -> tuple[PersonRole, tuple[str, ...]]:
     """The highest role that somebody has, and the stacks that it is for; () is all."""
-    had = {grant.role for grant in grants}
-    role: Role = "admin" if "admin" in had else "operator" if "operator" in had else "viewer"
+    role = ROLES[max((ROLES.index(grant.role) for grant in grants), default=0)]
     stacks = {grant.stack for grant in grants if grant.role == role}
     return role, () if "" in stacks else tuple(sorted(stacks))
 

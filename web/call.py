@@ -8,7 +8,7 @@ import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
 from aiohttp import WSMsgType, web
 
@@ -16,9 +16,12 @@ from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid, PyswarmError
-from web.auth import Authenticator, Person, Role
+from pyswarm.objects import Object, PersonRole
+from web.auth import Authenticator, Person
 
 log = logging.getLogger(__name__)
+
+ObjectT = TypeVar("ObjectT", bound=Object)
 
 BODY_TIMEOUT = 30.0
 """Seconds that a browser has to send a body of JSON."""
@@ -46,9 +49,13 @@ class Call:
         """A part of the path: `id` of `/api/services/{id}`."""
         return self.request.match_info[name]
 
-    def text(self, name: str, default: str = "") -> str:
+    async def named(self, cls: type[ObjectT]) -> ObjectT:
+        """The object whose `id` is in the path."""
+        return await self.client.get(cls, self.part("id"))
+
+    def text(self, name: str) -> str:
         """A parameter of the query."""
-        return self.request.query.get(name, default)
+        return self.request.query.get(name, "")
 
     def texts(self, name: str) -> list[str]:
         """A parameter that may be given several times."""
@@ -144,7 +151,7 @@ class Route:
     method: str
     path: str
     handler: Handler
-    needs: Role = "viewer"
+    needs: PersonRole = "viewer"
 
 
 def answer(body: object, status: int = 200) -> web.Response:

@@ -150,8 +150,7 @@ def _beside(project: Project) -> list[Problem]:
                     f"{_short(source.text()) or '.'} would be a folder beside this file, which the nodes do not have: "
                     "name an absolute path of theirs, a volume, or a config"
                 )
-                place = f"services.{name}.volumes[{index}]"
-                found.append(Problem(message, place, project.position("services", name, "volumes", index)))
+                found.append(Problem(message, *project.place("services", name, "volumes", index)))
     return found
 
 
@@ -161,8 +160,7 @@ def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
     return [
         Problem(
             f"the page builds no images: {each.image} has to be there already (`pyswarm stack deploy` builds it)",
-            f"services.{each.service}.build",
-            project.position("services", each.service, "build"),
+            *project.place("services", each.service, "build"),
         )
         for each in specs.builds
     ]

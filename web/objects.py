@@ -16,7 +16,7 @@ async def one(call: Call) -> web.StreamResponse:
     kind = call.part("kind")
     if kind not in KINDS:
         raise NotFound(f"no such kind of object: {kind}")
-    found = await call.client.get(KINDS[cast("Kind", kind)], call.part("id"))
+    found = await call.named(KINDS[cast("Kind", kind)])
     return answer(whole(found))
 
 

@@ -32,7 +32,7 @@ async def create(call: Call) -> web.StreamResponse:
 
 async def remove(call: Call) -> web.StreamResponse:
     kind = _KINDS[call.part("kind")]
-    found = await call.client.get(KINDS[kind], call.part("id"))
+    found = await call.named(KINDS[kind])
     await call.client.remove(kind, found.id)
     return answer({})
 

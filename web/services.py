@@ -24,15 +24,11 @@ async def _change(
     return answer({"id": changed.id})
 
 
-async def _found(call: Call) -> Service:
-    return await call.client.get(Service, call.part("id"))
-
-
 async def scale(call: Call) -> web.StreamResponse:
     count = (await call.body()).get("replicas")
     if not isinstance(count, int) or isinstance(count, bool) or not 0 <= count <= MOST:
         raise Invalid(f"replicas: a whole number from 0 to {MOST:,}")
-    found = await _found(call)
+    found = await call.named(Service)
     mode = found.spec.mode
     if mode.kind == "replicated":
         mode = replace(mode, replicas=count)
@@ -48,7 +44,7 @@ async def update_image(call: Call) -> web.StreamResponse:
     if not isinstance(image, str) or not image.strip():
         raise Invalid("image: name one, as in shop/web:2.1")
     image = image.strip()
-    found = await _found(call)
+    found = await call.named(Service)
     task = found.spec.task
     task = replace(task, container=replace(task.container, image=image))
     labels = dict(found.spec.labels)
@@ -59,29 +55,29 @@ async def update_image(call: Call) -> web.StreamResponse:
 
 async def restart(call: Call) -> web.StreamResponse:
     """Every task is replaced by another one, as in an update."""
-    found = await _found(call)
+    found = await call.named(Service)
     return await _change(call, found, found.spec, force=True)
 
 
 async def roll_back(call: Call) -> web.StreamResponse:
-    return answer({"id": (await call.client.rollback(await _found(call))).id})
+    return answer({"id": (await call.client.rollback(await call.named(Service))).id})
 
 
 async def stop(call: Call) -> web.StreamResponse:
     """Its tasks are told to stop, and get no successors until it is started."""
-    found = await _found(call)
+    found = await call.named(Service)
     if found.spec.mode.kind != "replicated":
         raise Invalid(f"{found.spec.name} is {found.spec.mode.kind}: only replicated services are stopped")
     return await _change(call, found, replace(found.spec, stopped=True))
 
 
 async def start(call: Call) -> web.StreamResponse:
-    found = await _found(call)
+    found = await call.named(Service)
     return await _change(call, found, replace(found.spec, stopped=False))
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    found = await _found(call)
+    found = await call.named(Service)
     await call.client.remove("service", found.id)
     return answer({})
 

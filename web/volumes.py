@@ -10,10 +10,6 @@ from pyswarm.volumes import Copy, all_copies, remove_volume
 from web.call import Call, Route, answer
 
 
-async def _found(call: Call) -> Volume:
-    return await call.client.get(Volume, call.part("id"))
-
-
 async def copies(call: Call) -> web.StreamResponse:
     """What the nodes have of the volumes that the query names, of all without."""
     names = call.texts("name")
@@ -40,12 +36,12 @@ async def move(call: Call) -> web.StreamResponse:
     node = (await call.body()).get("node")
     if not isinstance(node, str) or not node:
         raise Invalid("node: name one")
-    moved = await call.client.move(await _found(call), node)
+    moved = await call.client.move(await call.named(Volume), node)
     return answer({"id": moved.id})
 
 
 async def remove(call: Call) -> web.StreamResponse:
-    await remove_volume(call.client, await _found(call), force=False)
+    await remove_volume(call.client, await call.named(Volume), force=False)
     return answer({})
 
 
