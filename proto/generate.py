@@ -25,13 +25,17 @@ sys.path.insert(0, str(ROOT))
 
 from pyswarm import api, objects, specs, wire  # noqa: E402
 
-FILES = {"objects": (specs, objects), "api": (api,)}
+FILES = {
+    "objects": (specs, objects),
+    "api": (api.control, api.people, api.streams, api.figures, api.dispatcher, api.membership),
+}
 HEADER = """// {title}
 // Kept in step with {modules} by proto/generate.py, which never changes a number.
 syntax = "proto3";
 
 package pyswarm.v1;
 """
+SOURCES = {"objects": "pyswarm.specs and pyswarm.objects", "api": "pyswarm.api"}
 TITLES = {
     "objects": "Specs and objects: what users want and what the cluster knows, on the wire and in the store.",
     "api": "Messages and services between command line, managers and agents.",
@@ -45,7 +49,6 @@ def classes(modules: tuple[object, ...]) -> list[type]:
         members = inspect.getmembers(module, inspect.isclass)
         mine = [c for _, c in members if c.__module__ == module.__name__]  # type: ignore[attr-defined]
         mine = [c for c in mine if dataclasses.is_dataclass(c) or issubclass(c, enum.IntEnum)]
-        mine = [c for c in mine if c is not api.Method]
         tree = ast.parse(inspect.getsource(module))  # type: ignore[arg-type]
         lines = {node.name: node.lineno for node in tree.body if isinstance(node, ast.ClassDef)}
         found.extend(sorted(mine, key=lambda c: lines[c.__name__]))
@@ -105,7 +108,7 @@ def render_services() -> str:
 def render(name: str, existing: str) -> str:
     modules = FILES[name]
     numbers = known_numbers(existing)
-    parts = [HEADER.format(title=TITLES[name], modules=" and ".join(m.__name__ for m in modules))]
+    parts = [HEADER.format(title=TITLES[name], modules=SOURCES[name])]
     if name == "api":
         parts.append('import "pyswarm/v1/objects.proto";\n')
     for cls in classes(modules):

@@ -201,80 +201,6 @@ class JoinTokensResponse(_message.Message):
     addresses: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, worker: _Optional[str] = ..., manager: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
-class IssueClientRequest(_message.Message):
-    __slots__ = ("name", "csr", "user")
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    CSR_FIELD_NUMBER: _ClassVar[int]
-    USER_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    csr: str
-    user: str
-    def __init__(self, name: _Optional[str] = ..., csr: _Optional[str] = ..., user: _Optional[str] = ...) -> None: ...
-
-class IssueClientResponse(_message.Message):
-    __slots__ = ("cert", "ca", "managers")
-    CERT_FIELD_NUMBER: _ClassVar[int]
-    CA_FIELD_NUMBER: _ClassVar[int]
-    MANAGERS_FIELD_NUMBER: _ClassVar[int]
-    cert: str
-    ca: str
-    managers: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, cert: _Optional[str] = ..., ca: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...
-
-class UsersResponse(_message.Message):
-    __slots__ = ("users",)
-    USERS_FIELD_NUMBER: _ClassVar[int]
-    users: _containers.RepeatedCompositeFieldContainer[_objects_pb2.User]
-    def __init__(self, users: _Optional[_Iterable[_Union[_objects_pb2.User, _Mapping]]] = ...) -> None: ...
-
-class SaveUserRequest(_message.Message):
-    __slots__ = ("name", "grants", "password", "create", "renew")
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    GRANTS_FIELD_NUMBER: _ClassVar[int]
-    PASSWORD_FIELD_NUMBER: _ClassVar[int]
-    CREATE_FIELD_NUMBER: _ClassVar[int]
-    RENEW_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    grants: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Grant]
-    password: str
-    create: bool
-    renew: bool
-    def __init__(self, name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[_objects_pb2.Grant, _Mapping]]] = ..., password: _Optional[str] = ..., create: _Optional[bool] = ..., renew: _Optional[bool] = ...) -> None: ...
-
-class RemoveUserRequest(_message.Message):
-    __slots__ = ("name",)
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    def __init__(self, name: _Optional[str] = ...) -> None: ...
-
-class SetPasswordRequest(_message.Message):
-    __slots__ = ("name", "password", "current")
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    PASSWORD_FIELD_NUMBER: _ClassVar[int]
-    CURRENT_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    password: str
-    current: str
-    def __init__(self, name: _Optional[str] = ..., password: _Optional[str] = ..., current: _Optional[str] = ...) -> None: ...
-
-class SignInRequest(_message.Message):
-    __slots__ = ("name", "password", "source")
-    NAME_FIELD_NUMBER: _ClassVar[int]
-    PASSWORD_FIELD_NUMBER: _ClassVar[int]
-    SOURCE_FIELD_NUMBER: _ClassVar[int]
-    name: str
-    password: str
-    source: str
-    def __init__(self, name: _Optional[str] = ..., password: _Optional[str] = ..., source: _Optional[str] = ...) -> None: ...
-
-class SignInResponse(_message.Message):
-    __slots__ = ("session", "ends")
-    SESSION_FIELD_NUMBER: _ClassVar[int]
-    ENDS_FIELD_NUMBER: _ClassVar[int]
-    session: str
-    ends: float
-    def __init__(self, session: _Optional[str] = ..., ends: _Optional[float] = ...) -> None: ...
-
 class DeployRequest(_message.Message):
     __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image")
     STACK_FIELD_NUMBER: _ClassVar[int]
@@ -360,6 +286,116 @@ class EventMessage(_message.Message):
     by: str
     found: ListResponse
     def __init__(self, action: _Optional[str] = ..., time: _Optional[float] = ..., revision: _Optional[int] = ..., kind: _Optional[str] = ..., id: _Optional[str] = ..., name: _Optional[str] = ..., object: _Optional[_Union[ObjectBox, _Mapping]] = ..., by: _Optional[str] = ..., found: _Optional[_Union[ListResponse, _Mapping]] = ...) -> None: ...
+
+class InfoResponse(_message.Message):
+    __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
+    IS_LEADER_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    RAFT_VERSION_FIELD_NUMBER: _ClassVar[int]
+    MANAGERS_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    TASKS_RUNNING_FIELD_NUMBER: _ClassVar[int]
+    TASKS_PAUSED_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    MANAGER_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
+    STATE_DIR_FIELD_NUMBER: _ClassVar[int]
+    RUN_DIR_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    cluster: _objects_pb2.Cluster
+    node_id: str
+    node_addr: str
+    is_leader: bool
+    version: str
+    raft_version: str
+    managers: int
+    nodes: int
+    services: int
+    tasks_running: int
+    tasks_paused: int
+    tasks: int
+    manager_addresses: _containers.RepeatedScalarFieldContainer[str]
+    state_dir: str
+    run_dir: str
+    user: _objects_pb2.User
+    def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., is_leader: _Optional[bool] = ..., version: _Optional[str] = ..., raft_version: _Optional[str] = ..., managers: _Optional[int] = ..., nodes: _Optional[int] = ..., services: _Optional[int] = ..., tasks_running: _Optional[int] = ..., tasks_paused: _Optional[int] = ..., tasks: _Optional[int] = ..., manager_addresses: _Optional[_Iterable[str]] = ..., state_dir: _Optional[str] = ..., run_dir: _Optional[str] = ..., user: _Optional[_Union[_objects_pb2.User, _Mapping]] = ...) -> None: ...
+
+class IssueClientRequest(_message.Message):
+    __slots__ = ("name", "csr", "user")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    CSR_FIELD_NUMBER: _ClassVar[int]
+    USER_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    csr: str
+    user: str
+    def __init__(self, name: _Optional[str] = ..., csr: _Optional[str] = ..., user: _Optional[str] = ...) -> None: ...
+
+class IssueClientResponse(_message.Message):
+    __slots__ = ("cert", "ca", "managers")
+    CERT_FIELD_NUMBER: _ClassVar[int]
+    CA_FIELD_NUMBER: _ClassVar[int]
+    MANAGERS_FIELD_NUMBER: _ClassVar[int]
+    cert: str
+    ca: str
+    managers: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cert: _Optional[str] = ..., ca: _Optional[str] = ..., managers: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class UsersResponse(_message.Message):
+    __slots__ = ("users",)
+    USERS_FIELD_NUMBER: _ClassVar[int]
+    users: _containers.RepeatedCompositeFieldContainer[_objects_pb2.User]
+    def __init__(self, users: _Optional[_Iterable[_Union[_objects_pb2.User, _Mapping]]] = ...) -> None: ...
+
+class SaveUserRequest(_message.Message):
+    __slots__ = ("name", "grants", "password", "create", "renew")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    GRANTS_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_FIELD_NUMBER: _ClassVar[int]
+    CREATE_FIELD_NUMBER: _ClassVar[int]
+    RENEW_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    grants: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Grant]
+    password: str
+    create: bool
+    renew: bool
+    def __init__(self, name: _Optional[str] = ..., grants: _Optional[_Iterable[_Union[_objects_pb2.Grant, _Mapping]]] = ..., password: _Optional[str] = ..., create: _Optional[bool] = ..., renew: _Optional[bool] = ...) -> None: ...
+
+class RemoveUserRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class SetPasswordRequest(_message.Message):
+    __slots__ = ("name", "password", "current")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_FIELD_NUMBER: _ClassVar[int]
+    CURRENT_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    password: str
+    current: str
+    def __init__(self, name: _Optional[str] = ..., password: _Optional[str] = ..., current: _Optional[str] = ...) -> None: ...
+
+class SignInRequest(_message.Message):
+    __slots__ = ("name", "password", "source")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    PASSWORD_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    password: str
+    source: str
+    def __init__(self, name: _Optional[str] = ..., password: _Optional[str] = ..., source: _Optional[str] = ...) -> None: ...
+
+class SignInResponse(_message.Message):
+    __slots__ = ("session", "ends")
+    SESSION_FIELD_NUMBER: _ClassVar[int]
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    session: str
+    ends: float
+    def __init__(self, session: _Optional[str] = ..., ends: _Optional[float] = ...) -> None: ...
 
 class LogsRequest(_message.Message):
     __slots__ = ("services", "tasks", "nodes", "follow", "tail", "since", "until", "stdout", "stderr", "tail_until", "batches")
@@ -522,42 +558,6 @@ class FiguresResponse(_message.Message):
     services: _containers.RepeatedCompositeFieldContainer[Use]
     tasks: _containers.RepeatedCompositeFieldContainer[Use]
     def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
-
-class InfoResponse(_message.Message):
-    __slots__ = ("cluster", "node_id", "node_addr", "is_leader", "version", "raft_version", "managers", "nodes", "services", "tasks_running", "tasks_paused", "tasks", "manager_addresses", "state_dir", "run_dir", "user")
-    CLUSTER_FIELD_NUMBER: _ClassVar[int]
-    NODE_ID_FIELD_NUMBER: _ClassVar[int]
-    NODE_ADDR_FIELD_NUMBER: _ClassVar[int]
-    IS_LEADER_FIELD_NUMBER: _ClassVar[int]
-    VERSION_FIELD_NUMBER: _ClassVar[int]
-    RAFT_VERSION_FIELD_NUMBER: _ClassVar[int]
-    MANAGERS_FIELD_NUMBER: _ClassVar[int]
-    NODES_FIELD_NUMBER: _ClassVar[int]
-    SERVICES_FIELD_NUMBER: _ClassVar[int]
-    TASKS_RUNNING_FIELD_NUMBER: _ClassVar[int]
-    TASKS_PAUSED_FIELD_NUMBER: _ClassVar[int]
-    TASKS_FIELD_NUMBER: _ClassVar[int]
-    MANAGER_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
-    STATE_DIR_FIELD_NUMBER: _ClassVar[int]
-    RUN_DIR_FIELD_NUMBER: _ClassVar[int]
-    USER_FIELD_NUMBER: _ClassVar[int]
-    cluster: _objects_pb2.Cluster
-    node_id: str
-    node_addr: str
-    is_leader: bool
-    version: str
-    raft_version: str
-    managers: int
-    nodes: int
-    services: int
-    tasks_running: int
-    tasks_paused: int
-    tasks: int
-    manager_addresses: _containers.RepeatedScalarFieldContainer[str]
-    state_dir: str
-    run_dir: str
-    user: _objects_pb2.User
-    def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., is_leader: _Optional[bool] = ..., version: _Optional[str] = ..., raft_version: _Optional[str] = ..., managers: _Optional[int] = ..., nodes: _Optional[int] = ..., services: _Optional[int] = ..., tasks_running: _Optional[int] = ..., tasks_paused: _Optional[int] = ..., tasks: _Optional[int] = ..., manager_addresses: _Optional[_Iterable[str]] = ..., state_dir: _Optional[str] = ..., run_dir: _Optional[str] = ..., user: _Optional[_Union[_objects_pb2.User, _Mapping]] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
     __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down")

@@ -41,8 +41,8 @@ ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests/golden/field_numbers.json"
 CLASSES: list[type] = [
     cls
-    for module in (specs, objects, api)
-    for cls in generate.classes((module,))
+    for modules in generate.FILES.values()
+    for cls in generate.classes(modules)
     if not issubclass(cls, enum.IntEnum)
 ]
 HINTS: Mapping[type, Mapping[str, Any]] = {cls: typing.get_type_hints(cls) for cls in CLASSES}

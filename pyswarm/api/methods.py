@@ -1,0 +1,175 @@
+"""The gRPC methods, with who may call them."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+from typing import Literal
+
+from pyswarm.api.control import (
+    CreateRequest,
+    DeployRequest,
+    DeployResponse,
+    Empty,
+    EventMessage,
+    EventsRequest,
+    GetRequest,
+    InfoResponse,
+    JoinTokensResponse,
+    ListRequest,
+    ListResponse,
+    ObjectBox,
+    RemoveRequest,
+    RemoveStackRequest,
+    RotateCARequest,
+    RotateRequest,
+    UnlockKeyRequest,
+    UnlockKeyResponse,
+    UpdateRequest,
+)
+from pyswarm.api.dispatcher import (
+    AnswerInput,
+    AnswerMessage,
+    AssignmentsRequest,
+    Demand,
+    FetchImageRequest,
+    HeartbeatRequest,
+    HeartbeatResponse,
+    ImagePiece,
+    ListenRequest,
+    SessionMessage,
+    SessionRequest,
+    SocketPiece,
+    UpdateStatusRequest,
+)
+from pyswarm.api.figures import FiguresRequest, FiguresResponse, StatsRequest, StatsResponse
+from pyswarm.api.membership import (
+    IssueRequest,
+    IssueResponse,
+    JoinRaftRequest,
+    JoinRaftResponse,
+    RenewRequest,
+    RootCAResponse,
+    SealKeysResponse,
+    UnlockRequest,
+)
+from pyswarm.api.people import (
+    IssueClientRequest,
+    IssueClientResponse,
+    RemoveUserRequest,
+    SaveUserRequest,
+    SetPasswordRequest,
+    SignInRequest,
+    SignInResponse,
+    UsersResponse,
+)
+from pyswarm.api.streams import (
+    ExecInputMessage,
+    ExecOutputMessage,
+    LogMessage,
+    LogsRequest,
+    NodeCommand,
+    NodeReply,
+)
+from pyswarm.objects import (
+    Assignments,
+    User,
+)
+
+Role = Literal["anyone", "worker", "manager", "admin", "user"]
+"""anyone: no certificate needed (the join listener). worker: any node of the cluster, for itself alone.
+manager: a manager node. admin: the local socket's group, or a client certificate of a context. user: a person whom the
+cluster's record knows: `manager.control.access` says what they may."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Method:
+    service: str
+    name: str
+    request: type
+    response: type
+    client_stream: bool = False
+    server_stream: bool = False
+    roles: frozenset[Role] = frozenset()
+
+    @property
+    def path(self) -> str:
+        return f"/pyswarm.v1.{self.service}/{self.name}"
+
+
+_CONTROL: frozenset[Role] = frozenset({"admin", "manager", "user"})
+_PEOPLE: frozenset[Role] = frozenset({"admin"})
+_NODE: frozenset[Role] = frozenset({"worker", "manager"})
+_MANAGER: frozenset[Role] = frozenset({"manager"})
+_ANYONE: frozenset[Role] = frozenset({"anyone", "worker", "manager", "admin", "user"})
+
+METHODS: tuple[Method, ...] = (
+    Method("Control", "Info", Empty, InfoResponse, roles=_CONTROL),
+    Method("Control", "List", ListRequest, ListResponse, roles=_CONTROL),
+    Method("Control", "Get", GetRequest, ObjectBox, roles=_CONTROL),
+    Method("Control", "Create", CreateRequest, ObjectBox, roles=_CONTROL),
+    Method("Control", "Update", UpdateRequest, ObjectBox, roles=_CONTROL),
+    Method("Control", "Remove", RemoveRequest, Empty, roles=_CONTROL),
+    Method("Control", "JoinTokens", RotateRequest, JoinTokensResponse, roles=_CONTROL),
+    Method("Control", "RotateCA", RotateCARequest, Empty, roles=_CONTROL),
+    Method("Control", "UnlockKey", UnlockKeyRequest, UnlockKeyResponse, roles=_CONTROL),
+    Method("Control", "IssueClient", IssueClientRequest, IssueClientResponse, roles=_CONTROL),
+    Method("Control", "Deploy", DeployRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "RemoveStack", RemoveStackRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "Events", EventsRequest, EventMessage, server_stream=True, roles=_CONTROL),
+    Method("Control", "Logs", LogsRequest, LogMessage, server_stream=True, roles=_CONTROL),
+    Method(
+        "Control",
+        "Exec",
+        ExecInputMessage,
+        ExecOutputMessage,
+        client_stream=True,
+        server_stream=True,
+        roles=_CONTROL,
+    ),
+    Method(
+        "Control", "Command", NodeCommand, NodeReply, client_stream=True, server_stream=True, roles=_CONTROL
+    ),
+    Method("Control", "Figures", FiguresRequest, FiguresResponse, server_stream=True, roles=_CONTROL),
+    Method("Control", "Stats", StatsRequest, StatsResponse, roles=_CONTROL),
+    Method("Control", "Users", Empty, UsersResponse, roles=_CONTROL),
+    Method("Control", "SaveUser", SaveUserRequest, User, roles=_CONTROL),
+    Method("Control", "RemoveUser", RemoveUserRequest, Empty, roles=_CONTROL),
+    Method("Control", "SetPassword", SetPasswordRequest, Empty, roles=_CONTROL),
+    Method("Control", "SignIn", SignInRequest, SignInResponse, roles=_CONTROL),
+    Method("Control", "SignOut", Empty, Empty, roles=_CONTROL),
+    Method("Dispatcher", "Session", SessionRequest, SessionMessage, server_stream=True, roles=_NODE),
+    Method("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse, roles=_NODE),
+    Method(
+        "Dispatcher", "WatchAssignments", AssignmentsRequest, Assignments, server_stream=True, roles=_NODE
+    ),
+    Method("Dispatcher", "UpdateStatus", UpdateStatusRequest, Empty, roles=_NODE),
+    Method("Dispatcher", "Leave", Empty, Empty, roles=_NODE),
+    Method("Dispatcher", "Listen", ListenRequest, Demand, server_stream=True, roles=_NODE),
+    Method(
+        "Dispatcher",
+        "Answer",
+        AnswerMessage,
+        AnswerInput,
+        client_stream=True,
+        server_stream=True,
+        roles=_NODE,
+    ),
+    Method("Dispatcher", "FetchImage", FetchImageRequest, ImagePiece, server_stream=True, roles=_NODE),
+    Method(
+        "Dispatcher",
+        "DockerSocket",
+        SocketPiece,
+        SocketPiece,
+        client_stream=True,
+        server_stream=True,
+        roles=_NODE,
+    ),
+    Method("CA", "GetRootCA", Empty, RootCAResponse, roles=_ANYONE),
+    Method("CA", "Issue", IssueRequest, IssueResponse, roles=_ANYONE),
+    Method("CA", "Renew", RenewRequest, IssueResponse, roles=_NODE),
+    Method("Raft", "Join", JoinRaftRequest, JoinRaftResponse, roles=_MANAGER),
+    Method("Lock", "Unlock", UnlockRequest, Empty, roles=_PEOPLE),
+    Method("Vault", "SealKeys", Empty, SealKeysResponse, roles=_PEOPLE),
+)
+METHOD: Mapping[str, Method] = {f"{m.service}.{m.name}": m for m in METHODS}
