@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
-from collections import deque
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -19,18 +18,19 @@ from typing import TypeVar, cast
 from manager.control import desired, nodes, query, removal, stacks, verbs, volumes
 from manager.control.access import Access, access_of, stack_of
 from manager.control.desired import StillThere
+from manager.control.events import Events
 from manager.control.images import Images
 from manager.control.logs import stream_logs
 from manager.control.page import with_page_key
 from manager.control.people import People, shown, users_of
 from manager.control.people import named as named_user
-from manager.control.shown import Commit, blanked, box, event_kinds, in_parts, matching, of_people
+from manager.control.shown import blanked, box
 from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
 from manager.planner import Transaction
-from manager.state import Changed, View
+from manager.state import View
 from pyswarm import validate
 from pyswarm.api import (
     AnswerInput,
@@ -39,13 +39,10 @@ from pyswarm.api import (
     DeployRequest,
     DeployResponse,
     Empty,
-    EventMessage,
-    EventsRequest,
     ExecInputMessage,
     ExecOutputMessage,
     FiguresRequest,
     FiguresResponse,
-    Filter,
     GetRequest,
     InfoResponse,
     IssueClientRequest,
@@ -84,7 +81,6 @@ from pyswarm.objects import (
     TaskState,
     User,
     Volume,
-    kind_of,
 )
 from pyswarm.rpc import Peer
 from pyswarm.specs import ServiceSpec
@@ -93,12 +89,6 @@ from pyswarm.tasks import last_made
 log = logging.getLogger(__name__)
 
 T = TypeVar("T")
-EVENT_HISTORY = 2_000
-"""Commits kept for `events --since` and for clients that reconnect."""
-EVENT_QUEUE = 2_000
-"""Commits held for a reader of events before it is cut off, so that it lists again."""
-REPLAYED = 32
-"""Commits of the past that are told for one confirmed read."""
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name whose owner is being removed."""
 REMOVAL_LOOK = 0.1
@@ -160,9 +150,7 @@ class Control:
         people = People(controller, clock, builder.seal, builder.unseal)
         self.users, self.save_user, self.remove_user = people.users, people.save_user, people.remove_user
         self.set_password, self.sign_in, self.sign_out = people.set_password, people.sign_in, people.sign_out
-        self._history: deque[Commit] = deque(maxlen=EVENT_HISTORY)
-        self._subscribers: set[asyncio.Queue[Commit | None]] = set()
-        controller.observe(self._observe)
+        self.events = Events(controller, clock).stream
 
     def _access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self._clock.now())
@@ -439,93 +427,6 @@ class Control:
     def _rotate(self, tx: Transaction, request: RotateRequest) -> None:
         if tx.view.cluster is not None:
             tx.put(self._own.rotate(tx.view.cluster, request))
-
-    # ------------------------------------------------------------------------------ events
-
-    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        if not self._controller.loaded.is_set():
-            return  # what a new leader finds is no event
-        entry = (revision, self._clock.now(), tuple(changes))
-        self._history.append(entry)
-        for queue in tuple(self._subscribers):
-            if queue.qsize() < EVENT_QUEUE:
-                queue.put_nowait(entry)
-            else:
-                self._subscribers.discard(queue)
-                while not queue.empty():
-                    queue.get_nowait()
-                queue.put_nowait(None)
-
-    async def events(self, request: EventsRequest, peer: Peer) -> AsyncIterator[EventMessage]:
-        filters = tuple(f for f in request.filters if f.key != "type")
-        wanted = {f.value for f in request.filters if f.key == "type"}
-        people = "user" in wanted or not (wanted or filters)
-        kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
-        queue: asyncio.Queue[Commit | None] = asyncio.Queue()
-        past: list[Commit] = []
-
-        def subscribe(view: View) -> list[EventMessage]:
-            self._subscribers.add(queue)
-            if request.after:
-                past[:] = (entry for entry in self._history if entry[0] > request.after)
-            if not request.snapshot:
-                return []
-            return self._existing(view, kinds, filters, self._access(view, peer), request.brief)
-
-        def passed(*entries: Commit) -> Callable[[View], list[EventMessage]]:
-            def select(view: View) -> list[EventMessage]:
-                access = self._access(view, peer)
-                told: list[EventMessage] = []
-                for entry in entries:
-                    told += matching(entry, kinds, filters, view, access, request.brief)
-                    told += of_people(entry) if people and access.everything else ()
-                return told
-
-            return select
-
-        try:
-            for message in await self._controller.read_latest(subscribe):
-                yield message
-            while past:
-                for message in await self._controller.read_latest(passed(*past[:REPLAYED])):
-                    yield message
-                del past[:REPLAYED]
-            if request.marked:
-                yield EventMessage(action="replayed")
-            while (entry := await queue.get()) is not None:
-                for message in await self._controller.read_latest(passed(entry)):
-                    yield message
-            raise Unavailable("events were lost, since they were not read as fast as they came: begin anew")
-        finally:
-            self._subscribers.discard(queue)
-
-    def _existing(
-        self, view: View, kinds: Sequence[Kind], filters: Sequence[Filter], access: Access, brief: bool
-    ) -> list[EventMessage]:
-        now, revision = self._clock.now(), self._controller.state.revision
-        synced = EventMessage(action="synced", time=now, revision=revision)
-        if brief:
-            exists = EventMessage(action="exists", time=now, revision=revision)
-            parts = [
-                part
-                for kind in kinds
-                for part in in_parts(view, kind, filter(access.sees, query.select(view, kind, filters)))
-            ]
-            return [*(replace(exists, found=part) for part in parts), synced]
-        found = [o for kind in kinds for o in query.select(view, kind, filters) if access.sees(o)]
-        messages = [
-            EventMessage(
-                action="exists",
-                time=now,
-                revision=revision,
-                kind=kind_of(o),
-                id=o.id,
-                name=query.display_name(o),
-                object=box(o),
-            )
-            for o in found
-        ]
-        return [*messages, synced]
 
     # ------------------------------------------------------------------------------ streams
 

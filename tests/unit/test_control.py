@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from manager.control import service as module
+from manager.control import events as module
 from pyswarm import wire
 from pyswarm.api import (
     CreateRequest,

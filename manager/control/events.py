@@ -1,0 +1,243 @@
+"""The stream of events: what exists, what was committed lately, and each change as it is committed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from itertools import islice
+
+from manager.control import query
+from manager.control.access import Access, access_of
+from manager.control.shown import blanked, box
+from manager.controller import Controller
+from manager.state import Changed, View
+from pyswarm.api import (
+    EventMessage,
+    EventsRequest,
+    Filter,
+    ListResponse,
+)
+from pyswarm.clock import Clock
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.objects import (
+    Cluster,
+    Config,
+    Kind,
+    Object,
+    Service,
+    Task,
+    kind_of,
+)
+from pyswarm.rpc import Peer
+from pyswarm.specs import TaskSpec
+
+EVENT_HISTORY = 2_000
+"""Commits kept for `events --since` and for clients that reconnect."""
+EVENT_QUEUE = 2_000
+"""Commits held for a reader of events before it is cut off, so that it lists again."""
+REPLAYED = 32
+"""Commits of the past that are told for one confirmed read."""
+Commit = tuple[int, float, tuple[Changed, ...]]
+"""Revision, Unix time and changes."""
+AT_ONCE = 250
+"""Objects that a reader of events is told of in one message."""
+_NO_SPEC = TaskSpec()
+_SHOWN: tuple[Kind, ...] = ("service", "task", "node", "network", "volume", "secret", "config", "cluster")
+"""Kinds that events tell of."""
+
+
+class Events:
+    """Tells each reader of the changes that they may see."""
+
+    def __init__(self, controller: Controller, clock: Clock) -> None:
+        self._controller = controller
+        self._clock = clock
+        self._history: deque[Commit] = deque(maxlen=EVENT_HISTORY)
+        self._subscribers: set[asyncio.Queue[Commit | None]] = set()
+        controller.observe(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        if not self._controller.loaded.is_set():
+            return  # what a new leader finds is no event
+        entry = (revision, self._clock.now(), tuple(changes))
+        self._history.append(entry)
+        for queue in tuple(self._subscribers):
+            if queue.qsize() < EVENT_QUEUE:
+                queue.put_nowait(entry)
+            else:
+                self._subscribers.discard(queue)
+                while not queue.empty():
+                    queue.get_nowait()
+                queue.put_nowait(None)
+
+    async def stream(self, request: EventsRequest, peer: Peer) -> AsyncIterator[EventMessage]:
+        filters = tuple(f for f in request.filters if f.key != "type")
+        wanted = {f.value for f in request.filters if f.key == "type"}
+        people = "user" in wanted or not (wanted or filters)
+        kinds = event_kinds(wanted - {"user"}, filters) if wanted != {"user"} else []
+        queue: asyncio.Queue[Commit | None] = asyncio.Queue()
+        past: list[Commit] = []
+
+        def subscribe(view: View) -> list[EventMessage]:
+            self._subscribers.add(queue)
+            if request.after:
+                past[:] = (entry for entry in self._history if entry[0] > request.after)
+            if not request.snapshot:
+                return []
+            return self._existing(
+                view, kinds, filters, access_of(view, peer, self._clock.now()), request.brief
+            )
+
+        def passed(*entries: Commit) -> Callable[[View], list[EventMessage]]:
+            def select(view: View) -> list[EventMessage]:
+                access = access_of(view, peer, self._clock.now())
+                told: list[EventMessage] = []
+                for entry in entries:
+                    told += matching(entry, kinds, filters, view, access, request.brief)
+                    told += of_people(entry) if people and access.everything else ()
+                return told
+
+            return select
+
+        try:
+            for message in await self._controller.read_latest(subscribe):
+                yield message
+            while past:
+                for message in await self._controller.read_latest(passed(*past[:REPLAYED])):
+                    yield message
+                del past[:REPLAYED]
+            if request.marked:
+                yield EventMessage(action="replayed")
+            while (entry := await queue.get()) is not None:
+                for message in await self._controller.read_latest(passed(entry)):
+                    yield message
+            raise Unavailable("events were lost, since they were not read as fast as they came: begin anew")
+        finally:
+            self._subscribers.discard(queue)
+
+    def _existing(
+        self, view: View, kinds: Sequence[Kind], filters: Sequence[Filter], access: Access, brief: bool
+    ) -> list[EventMessage]:
+        now, revision = self._clock.now(), self._controller.state.revision
+        synced = EventMessage(action="synced", time=now, revision=revision)
+        if brief:
+            exists = EventMessage(action="exists", time=now, revision=revision)
+            parts = [
+                part
+                for kind in kinds
+                for part in in_parts(view, kind, filter(access.sees, query.select(view, kind, filters)))
+            ]
+            return [*(replace(exists, found=part) for part in parts), synced]
+        found = [o for kind in kinds for o in query.select(view, kind, filters) if access.sees(o)]
+        messages = [
+            EventMessage(
+                action="exists",
+                time=now,
+                revision=revision,
+                kind=kind_of(o),
+                id=o.id,
+                name=query.display_name(o),
+                object=box(o),
+            )
+            for o in found
+        ]
+        return [*messages, synced]
+
+
+def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:
+    """The kinds of object that a reader of events asks about: those that have every filter named. Raises Invalid
+    for a word that none knows."""
+    chosen: list[Kind] = [query.kind_named(kind) for kind in sorted(wanted)]
+    if chosen:
+        for kind in chosen:
+            query.check_filters(kind, filters)
+        return chosen
+    fitting: list[Kind] = [kind for kind in _SHOWN if all(query.has_filter(kind, f.key) for f in filters)]
+    if not fitting:
+        raise Invalid(f"no kind of object has all of the filters {', '.join(f.key for f in filters)}")
+    return fitting
+
+
+def _brief(obj: Object, view: View) -> Object:
+    """See EventsRequest.brief."""
+    if isinstance(obj, Config):
+        return replace(obj, spec=replace(obj.spec, data=b""))
+    if isinstance(obj, Task):
+        service = view.get(Service, obj.service_id)
+        if service is not None and service.spec_version == obj.spec_version:
+            return replace(obj, spec=_NO_SPEC, service_labels={})
+    return obj
+
+
+def in_parts(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[ListResponse]:
+    """Objects of one kind, many in each answer; the cluster's own record, which is one, is not among them."""
+    if kind == "cluster":
+        return
+    rest = iter(found)
+    while part := tuple(islice(rest, AT_ONCE)):
+        objects = tuple(blanked(_brief(each, view)) for each in part)
+        yield ListResponse(**{f"{kind}s": objects})  # pyright: ignore[reportArgumentType] - keyed by kind
+
+
+def matching(
+    entry: Commit, kinds: Collection[Kind], filters: Sequence[Filter], view: View, access: Access, brief: bool
+) -> list[EventMessage]:
+    """The events of one commit that pass the filters, of what somebody sees."""
+    revision, time, changes = entry
+    passed = [
+        changed
+        for changed in changes
+        if kind_of(changed.obj) in kinds
+        and access.sees(changed.obj)
+        and query.matches(changed.obj, kind_of(changed.obj), filters, view)
+        and not _only_people(changed)
+    ]
+    return [event_of(changed, revision, time, view if brief else None) for changed in passed]
+
+
+def _only_people(changed: Changed) -> bool:
+    """Whether nothing of the cluster's record is another than the people in it."""
+    before, after = changed.before, changed.after
+    if not (isinstance(before, Cluster) and isinstance(after, Cluster)) or before.users == after.users:
+        return False
+    return replace(after, users=before.users, meta=before.meta) == before
+
+
+def of_people(entry: Commit) -> list[EventMessage]:
+    """What a commit has changed of the people whom the cluster knows. That somebody signs in is none."""
+    revision, time, changes = entry
+    events: list[EventMessage] = []
+    for changed in changes:
+        before, after = (
+            {user.name: replace(user, sessions=()) for user in each.users}
+            if isinstance(each, Cluster)
+            else {}
+            for each in (changed.before, changed.after)
+        )
+        for name in sorted(before.keys() | after.keys()):
+            old, new = before.get(name), after.get(name)
+            user = new or old
+            if old == new or user is None:
+                continue
+            action = "create" if old is None else "remove" if new is None else "update"
+            told = event_of(changed, revision, time)
+            events.append(replace(told, action=action, kind="user", id=user.id, name=name))
+    return events
+
+
+def event_of(changed: Changed, revision: int, time: float, brief: View | None = None) -> EventMessage:
+    """`brief`: the view to look up what is left out."""
+    action = "create" if changed.before is None else "remove" if changed.after is None else "update"
+    obj = changed.obj
+    return EventMessage(
+        action=action,
+        time=time,
+        revision=revision,
+        kind=kind_of(obj),
+        id=obj.id,
+        name=query.display_name(obj),
+        object=box(_brief(obj, brief) if brief is not None else obj),
+        by=changed.by,
+    )
