@@ -83,7 +83,8 @@ def compose_restart(restart: str, once: bool, job: bool) -> RestartPolicy:
 def placement(service: model.Service, deploy: model.Deploy, extra: model.Pyswarm) -> Placement:
     platforms: tuple[Platform, ...] = ()
     if service.platform:
-        system, _, architecture = service.platform.partition("/")
+        system, _, rest = service.platform.partition("/")
+        architecture = rest.partition("/")[0]  # nodes tell of no variant: `v8` of `linux/arm64/v8`
         platforms = (Platform(os=system, architecture=architecture),)
     return Placement(
         constraints=tuple(deploy.placement.constraints),

@@ -706,3 +706,8 @@ def test_a_template_that_no_node_can_carry_out_is_refused_at_its_line(stack, tmp
         stack(text % "{{.Message}}")
     project = load_project([tmp_path / "compose.yml"], environ={}, project_name="p")
     assert convert_stack(project, "p", one_machine=True).services, "to docker compose they are text"
+
+
+def test_a_platform_with_a_variant_asks_for_nodes_of_its_architecture(stack: Convert) -> None:
+    service = _only(stack("services: {a: {image: x, platform: linux/arm64/v8}}"))
+    assert service.task.placement.platforms == (Platform(os="linux", architecture="arm64"),)
