@@ -394,9 +394,14 @@ def diff(old: object, new: object, path: str = "") -> tuple[FieldChange, ...]:
         mine, theirs = _keyed(old, path), _keyed(new, path)  # pyright: ignore[reportUnknownArgumentType]
         if mine is not None and theirs is not None:
             return _diff_entries(mine, theirs, path)
-    if ".options." in path and isinstance(old, str) and isinstance(new, str):
-        old, new = without_passwords(old), without_passwords(new)
-    return (FieldChange(path=path, old=shown(old), new=shown(new)),)
+    return (_field_change(path, old, new),)
+
+
+def _field_change(path: str, old: object, new: object) -> FieldChange:
+    def told(value: object) -> object:
+        return without_passwords(value) if ".options." in path and isinstance(value, str) else shown(value)
+
+    return FieldChange(path=path, old=told(old), new=told(new))
 
 
 def _join(path: str, name: str) -> str:
@@ -406,12 +411,10 @@ def _join(path: str, name: str) -> str:
 def _diff_entries(old: Mapping[str, object], new: Mapping[str, object], path: str) -> tuple[FieldChange, ...]:
     found: list[FieldChange] = []
     for key in sorted({*old, *new}):
-        if key not in old:
-            found.append(FieldChange(path=_join(path, key), old=None, new=shown(new[key])))
-        elif key not in new:
-            found.append(FieldChange(path=_join(path, key), old=shown(old[key]), new=None))
-        else:
+        if key in old and key in new:
             found += diff(old[key], new[key], _join(path, key))
+        else:
+            found.append(_field_change(_join(path, key), old.get(key), new.get(key)))
     return tuple(found)
 
 

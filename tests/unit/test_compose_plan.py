@@ -305,3 +305,12 @@ def test_renderers() -> None:
 
 def test_diff_of_equal_values_is_empty() -> None:
     assert diff(_service("a"), _service("a")) == ()
+
+
+def test_a_password_is_not_shown_when_its_option_comes_or_goes() -> None:
+    without = VolumeSpec(name="v", driver=Driver(name="local", options={"type": "cifs"}))
+    share = replace(
+        without, driver=Driver(name="local", options={"type": "cifs", "o": "user=a,password=hunter2"})
+    )
+    assert [(each.old, each.new) for each in diff(without, share)] == [(None, "user=a,password=***")]
+    assert [(each.old, each.new) for each in diff(share, without)] == [("user=a,password=***", None)]
