@@ -160,7 +160,7 @@ def _resolve_number(text: str) -> Scalar:
 
 def _integer(text: str) -> int | float | str:
     digits = text.replace("_", "").lower()
-    if len(digits) > 70:
+    if len(digits) > 70 or digits.lstrip("+-") in ("0x", "0o", "0b"):
         return text
     sign = -1 if digits.startswith("-") else 1
     digits = digits.lstrip("+-")

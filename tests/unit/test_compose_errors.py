@@ -500,3 +500,9 @@ def test_a_zero_under_a_key_of_the_user_is_printed(tmp_path: Path) -> None:
         {"size": "0"},
         {"rate": "0"},
     ]
+
+
+@pytest.mark.parametrize("word", ["0x_", "-0b__", "0o_"])
+def test_the_prefix_of_a_number_without_digits_is_text(tmp_path: Path, word: str) -> None:
+    project = _load(tmp_path, {"compose.yml": f"services: {{a: {{image: x, environment: {{A: {word}}}}}}}"})
+    assert project.services["a"].environment == {"A": word}
