@@ -313,6 +313,8 @@ class Microseconds(Shape[int]):
             value = number
         if isinstance(value, bool) or not isinstance(value, (int, float)):
             return wrong_type(self.expected, node, path, report)
+        if not abs(value) < 2**63:
+            return wrong_value(f"{shown(value)} is too large", node, path, report)
         return node.replaced(int(value))
 
 

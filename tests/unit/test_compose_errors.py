@@ -506,3 +506,9 @@ def test_a_zero_under_a_key_of_the_user_is_printed(tmp_path: Path) -> None:
 def test_the_prefix_of_a_number_without_digits_is_text(tmp_path: Path, word: str) -> None:
     project = _load(tmp_path, {"compose.yml": f"services: {{a: {{image: x, environment: {{A: {word}}}}}}}"})
     assert project.services["a"].environment == {"A": word}
+
+
+@pytest.mark.parametrize("word", [".inf", ".nan", "1e30"])
+def test_a_period_beyond_all_numbers_is_told_at_its_line(tmp_path: Path, word: str) -> None:
+    (problem,) = _problems(tmp_path, {"compose.yml": f"services:\n  a: {{image: x, cpu_period: {word}}}"})
+    assert problem.startswith("compose.yml:2:29: services.a.cpu_period: ")
