@@ -56,10 +56,11 @@ def problem(driver: Driver) -> str:
     for key, value in driver.options.items():
         if key not in own and key not in _COMMON:
             return f"the log driver {driver.name} has no option {key!r}"
+        if key in _ADDRESSES and not _readable(value):
+            return f"{key}: {value!r} is no address: write tcp://HOST:PORT, with an IPv6 address in brackets"
         if key in _ADDRESSES and _scheme(key, value) not in _ADDRESSES[key]:
-            return (
-                f"{key}: {value!r} begins with none of {', '.join(f'{word}://' for word in _ADDRESSES[key])}"
-            )
+            schemes = ", ".join(f"{word}://" for word in _ADDRESSES[key])
+            return f"{key}: {value!r} begins with none of {schemes}"
         if key in _CHOICES and value not in _CHOICES[key]:
             return f"{key}: {value!r} is none of {', '.join(_CHOICES[key])}"
     if facility_number(driver.options.get("syslog-facility", "daemon")) is None:
@@ -69,6 +70,13 @@ def problem(driver: Driver) -> str:
         if driver.name != "gelf" or driver.options.get("gelf-address")
         else "gelf needs the option gelf-address"
     )
+
+
+def _readable(address: str) -> bool:
+    try:
+        return urlsplit(address if "://" in address else f"//{address}").port != 0
+    except ValueError:
+        return False
 
 
 def _scheme(key: str, address: str) -> str:

@@ -711,3 +711,10 @@ def test_a_template_that_no_node_can_carry_out_is_refused_at_its_line(stack, tmp
 def test_a_platform_with_a_variant_asks_for_nodes_of_its_architecture(stack: Convert) -> None:
     service = _only(stack("services: {a: {image: x, platform: linux/arm64/v8}}"))
     assert service.task.placement.platforms == (Platform(os="linux", architecture="arm64"),)
+
+
+@pytest.mark.parametrize("address", ["udp://[fd00::1:514", "tcp://logs:syslog", "tcp://logs:99999"])
+def test_an_address_for_logs_that_cannot_be_read_is_refused(stack: Convert, address: str) -> None:
+    logging = f"{{driver: syslog, options: {{syslog-address: '{address}'}}}}"
+    with pytest.raises(ComposeErrors, match=r"services\.a\.logging: syslog-address: .* is no address"):
+        stack(f"services: {{a: {{image: x, logging: {logging}}}}}")
