@@ -61,7 +61,13 @@ def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -
 
 
 def check_network(key: str, spec: NetworkSpec, project: Project, report: Report) -> None:
-    """Report what the managers would refuse of a network's addresses."""
+    """Report what the managers would refuse of a network."""
+    try:
+        validate.network(spec)
+    except Invalid as error:
+        report.error(
+            str(error).removeprefix(f"invalid network {spec.name!r}: "), *project.place("networks", key)
+        )
     try:
         checked_pools(spec)
     except Invalid as error:

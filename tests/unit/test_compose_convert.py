@@ -449,7 +449,8 @@ def test_a_network_of_the_lan_needs_its_link(stack: Convert) -> None:
     specs = stack(service + "networks: {lan: {driver: macvlan}}\n")
     assert ["no part of your LAN" in warning.message for warning in specs.warnings] == [True]
     assert specs.networks[0].driver.name == "overlay"
-    specs = stack(service + "networks: {lan: {driver: macvlan, driver_opts: {parent: eth0}}}\n")
+    lan = "{driver: macvlan, driver_opts: {parent: eth0}, ipam: {config: [{subnet: 192.168.1.0/24}]}}"
+    specs = stack(service + f"networks: {{lan: {lan}}}\n")
     assert (specs.warnings, specs.networks[0].driver.name) == ((), "macvlan")
 
 
@@ -718,3 +719,17 @@ def test_an_address_for_logs_that_cannot_be_read_is_refused(stack: Convert, addr
     logging = f"{{driver: syslog, options: {{syslog-address: '{address}'}}}}"
     with pytest.raises(ComposeErrors, match=r"services\.a\.logging: syslog-address: .* is no address"):
         stack(f"services: {{a: {{image: x, logging: {logging}}}}}")
+
+
+@pytest.mark.parametrize(
+    ("said", "words"),
+    [
+        ("{name: 'a/b'}", "name: 'a/b' must start"),
+        ("{driver: macvlan, driver_opts: {parent: eth0}}", "ipam: give"),
+    ],
+)
+def test_what_the_managers_refuse_of_a_network_is_told_at_its_line(
+    stack: Convert, said: str, words: str
+) -> None:
+    with pytest.raises(ComposeErrors, match=f"compose.yml:2:12: networks.n: {words}"):
+        stack(f"services: {{a: {{image: x, networks: [n]}}}}\nnetworks: {{n: {said}}}")
