@@ -6,7 +6,6 @@ treats differently from one machine is in `compose.support`.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, cast
@@ -47,7 +46,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.validate import JOINING, MAX_CONFIG, MAX_SECRET
+from pyswarm.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 
 _CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 """Words of `restart` that docker compose takes for a condition, too."""
@@ -80,15 +79,6 @@ def convert_stack(project: Project, stack: str, *, one_machine: bool = False) ->
     of ports cannot be published, ...
     """
     return _Converter(project, stack, one_machine).convert()
-
-
-_PART = r"[a-z0-9]+(?:(?:\.|_{1,2}|-+)[a-z0-9]+)*"
-_HOST = r"(?:[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9a-fA-F:]+\])(?::\d+)?"
-_IMAGE = re.compile(
-    rf"(?:{_HOST}/)?{_PART}(?:/{_PART})*(?::\w[\w.-]{{0,127}})?(?:@[A-Za-z][A-Za-z0-9.+_-]*:[0-9a-fA-F]{{32,}})?",
-    re.ASCII,
-)
-"""The grammar of image references, as registries have it."""
 
 
 class _Converter:
@@ -182,7 +172,7 @@ class _Converter:
     def _service(self, name: str, service: model.Service) -> ServiceSpec:
         deploy = service.deploy or model.Deploy()
         image = service.image or image_name(self._stack, name)
-        if not _IMAGE.fullmatch(image):
+        if not IMAGE.fullmatch(image):
             self._report.error(
                 f'"{image}" is not the name of an image: write [registry/]name[:tag][@digest] in small letters',
                 *self._at(name, "image"),

@@ -59,11 +59,13 @@ MAX_CONFIG = 1000 * 1024
 _NAME = re.compile(r"[a-zA-Z0-9](?:[-_.a-zA-Z0-9]*[a-zA-Z0-9])?")
 _SERVICE_NAME_MAX = 63
 _OBJECT_NAME_MAX = 256
-_IMAGE = re.compile(
+IMAGE = re.compile(
     r"(?:(?:[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?|\[[0-9a-fA-F:]+\])(?::[0-9]+)?/)?"
     r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*"
-    r"(?::[\w][\w.-]{0,127})?(?:@[a-z0-9]+:[0-9a-f]{32,})?"
+    r"(?::[\w][\w.-]{0,127})?(?:@[a-z0-9]+:[0-9a-f]{32,})?",
+    re.ASCII,
 )
+"""The grammar of image references, as registries have it."""
 JOINING = ("service:", "container:")
 """What a namespace that is another container's begins with."""
 ULIMITS = (
@@ -256,7 +258,7 @@ def _task(task: TaskSpec) -> Problems:
     container = task.container
     if not container.image:
         yield "image: must be provided"
-    elif not _IMAGE.fullmatch(container.image):
+    elif not IMAGE.fullmatch(container.image):
         yield f"image: {container.image!r} is not a valid reference (name[:tag][@digest], in lower case)"
     if task.log_driver is not None and (text := log_problem(task.log_driver)):
         yield f"log_driver: {text}"

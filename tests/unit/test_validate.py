@@ -260,3 +260,8 @@ def test_what_an_earlier_release_accepted_can_still_be_scaled() -> None:
     validate.service(replace(stored, mode=ServiceMode(replicas=0)), stored)
     with pytest.raises(Invalid, match="host_ip"):
         validate.service(stored, GOOD)
+
+
+def test_a_tag_is_of_ascii_as_for_nodes_and_compose_files() -> None:
+    with pytest.raises(Invalid, match="is not a valid reference"):
+        validate.service(container(image="nginx:größe"))
