@@ -172,12 +172,9 @@ class _Merger:
         if isinstance(base.value, list) and isinstance(over.value, list):
             return append(base, over) if rules is _EXTENSION else _BY_VALUE(base, over)
         if base.value is not None and _kind(base) is not _kind(over):
-            self._report.error(
-                f"cannot merge {type_name(over.value)} over {type_name(base.value)}",
-                path,
-                over.pos,
-                (("first", base.pos),),
-            )
+            if not any(problem.path == path for problem in self._report.problems):
+                message = f"cannot merge {type_name(over.value)} over {type_name(base.value)}"
+                self._report.error(message, path, over.pos, (("first", base.pos),))
             return base
         return over
 

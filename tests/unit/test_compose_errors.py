@@ -512,3 +512,13 @@ def test_the_prefix_of_a_number_without_digits_is_text(tmp_path: Path, word: str
 def test_a_period_beyond_all_numbers_is_told_at_its_line(tmp_path: Path, word: str) -> None:
     (problem,) = _problems(tmp_path, {"compose.yml": f"services:\n  a: {{image: x, cpu_period: {word}}}"})
     assert problem.startswith("compose.yml:2:29: services.a.cpu_period: ")
+
+
+@pytest.mark.parametrize("key", ["build", "healthcheck"])
+def test_a_value_of_the_wrong_type_in_a_later_file_is_one_mistake(tmp_path: Path, key: str) -> None:
+    files = {
+        "a.yml": f"services: {{a: {{image: x, {key}: {{}}}}}}",
+        "b.yml": f"services: {{a: {{{key}: [x]}}}}",
+    }
+    (problem,) = _problems(tmp_path, files, load=["a.yml", "b.yml"])
+    assert f"services.a.{key}: must be " in problem
