@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pyswarm.api import LogsRequest
 from pyswarm.clock import Clock
@@ -51,7 +51,7 @@ class _Watched:
         self.known = Known()
         self.tasks: dict[str, dict[str, Task]] = {each: {} for each in ids}
         self.removed: list[str] = []
-        self.synced = asyncio.Event()
+        self.synced = False
         self.changed = asyncio.Event()
 
     async def follow(self, client: Client) -> None:
@@ -59,16 +59,15 @@ class _Watched:
         failures = 0
         while True:
             try:
+                there: set[str] = set()
                 async for event in client.events([("type", kind) for kind in _KINDS], snapshot=True):
                     failures = 0
                     if event.action == "synced":
-                        self.synced.set()
-                    elif event.object.service is not None:
-                        self._service(event.object.service, event.action == "remove")
-                    elif event.object.task is not None:
-                        self._task(event.object.task, event.action == "remove")
-                    elif event.object.node is not None:
-                        self._node(event.object.node, event.action == "remove")
+                        self._keep_only(there)
+                        self.synced = True
+                    elif found := event.object.service or event.object.task or event.object.node:
+                        there.add(found.id)
+                        self._take(found, gone=event.action == "remove")
                     self.changed.set()
                 failures += 1
             except Unavailable:
@@ -77,28 +76,23 @@ class _Watched:
                     raise
             await asyncio.sleep(min(0.1 * failures, 1.0))
 
-    def _service(self, service: Service, gone: bool) -> None:
-        if not gone:
-            self.known.services[service.id] = service
-            return
-        self.known.services.pop(service.id, None)
-        if service.id in self.tasks:
-            self.removed.append(service.spec.name)
+    def _keep_only(self, there: Collection[str]) -> None:
+        """Of what was removed while no manager answered, no event tells."""
+        for table in (self.known.services, self.known.nodes, *self.tasks.values()):
+            for each in [each for each in table.values() if each.id not in there]:
+                self._take(each, gone=True)
 
-    def _node(self, node: Node, gone: bool) -> None:
-        if gone:
-            self.known.nodes.pop(node.id, None)
+    def _take(self, found: Service | Task | Node, *, gone: bool) -> None:
+        table: dict[str, Any]  # of the kind that was found
+        if isinstance(found, Task):
+            table = self.tasks.get(found.service_id, {})
         else:
-            self.known.nodes[node.id] = node
-
-    def _task(self, task: Task, gone: bool) -> None:
-        tasks = self.tasks.get(task.service_id)
-        if tasks is None:
-            return
+            table = self.known.services if isinstance(found, Service) else self.known.nodes
+        table[found.id] = found
         if gone:
-            tasks.pop(task.id, None)
-        else:
-            tasks[task.id] = task
+            del table[found.id]
+            if isinstance(found, Service) and found.id in self.tasks:
+                self.removed.append(found.spec.name)
 
     def assess(self, now: float, rolling_back: bool) -> list[Progress]:
         """How far each of the services is."""
@@ -146,7 +140,7 @@ async def _watch(
         if follower.done():
             follower.result()
         found: list[Progress] = []
-        if watched.synced.is_set():
+        if watched.synced:
             found = watched.assess(clock.now(), what.rolling_back)
             waiting = _unstable(watched, found, stable_since, clock)
             view.show(found, waiting)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from io import StringIO
@@ -10,8 +11,12 @@ from typing import Any
 import pytest
 
 from cli.progress import _Lines, bar, block
+from pyswarm.api import EventMessage, ObjectBox
+from pyswarm.clock import SystemClock
 from pyswarm.convergence.progress import Progress, monitor
 from pyswarm.convergence.progress import assess as assess_service
+from pyswarm.convergence.wait import NotConverged, Wait, converged
+from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     JobStatus,
     Node,
@@ -349,3 +354,27 @@ def test_what_is_drawn() -> None:
     stable = assess(service(), [task(1, RUNNING), task(2, RUNNING)], 100.0)
     assert block([stable], 4.2, 80, 10)[-1] == "verify: Waiting 4 seconds to verify that tasks are stable..."
     assert bar(0, 0) == "[" + "=" * 30 + "]"
+
+
+class _NewLeader:
+    """Managers whose stream of events breaks once: what they have before, and after."""
+
+    def __init__(self, *snapshots: Sequence[Service | Task]) -> None:
+        self._snapshots = list(snapshots)
+
+    async def events(self, filters: object, snapshot: bool):
+        for each in (*NODES.values(), *self._snapshots.pop(0)):
+            yield EventMessage(action="exists", object=ObjectBox(**{type(each).__name__.lower(): each}))
+        yield EventMessage(action="synced")
+        if self._snapshots:
+            raise Unavailable("the leader has changed")
+        await asyncio.Event().wait()
+
+
+async def test_what_was_removed_while_no_manager_answered_is_not_waited_for() -> None:
+    web, wait = service(), Wait(services=["s"], timeout=3)
+    stay = [task(slot, RUNNING, node="n1", running_since=1.0) for slot in (1, 2)]
+    going = task(3, RUNNING, TaskState.REMOVE, node="n2")
+    await converged(_NewLeader([web, *stay, going], [web, *stay]), wait, SystemClock(), _Lines(StringIO()))
+    with pytest.raises(NotConverged, match="service web was removed"):
+        await converged(_NewLeader([web, going], []), wait, SystemClock(), _Lines(StringIO()))
