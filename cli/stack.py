@@ -100,7 +100,7 @@ def specs_of(name: str, sources: Sources) -> StackSpecs:
     from compose import deployment
 
     check_name(name)
-    project = sources.project()
+    project = sources.project(use=lambda project: deployment.specs_of(project, name))
     with explained():
         specs = deployment.specs_of(project, name)
     show_warnings(warnings_of(project, specs, sources.strict))

@@ -105,6 +105,8 @@ class Report:
         self.warnings: list[Problem] = []
         self.templates = False
         """Whether variables were left in place: values that hold one may be anything yet."""
+        self.passed_over = 0
+        """How many of the problems left all else as it is meant: unknown keys."""
         self._seen: set[tuple[str, Position, str]] = set()
         self._lost: set[Position] = set()
 
@@ -126,6 +128,12 @@ class Report:
         """Note a mistake that leaves no value: what follows from that at its place is left unsaid."""
         self.error(message, path, position)
         self._lost.add(position)
+
+    def pass_over(self, message: str, path: str, position: Position) -> None:
+        """Note a mistake without which the rest can be taken as it stands."""
+        before = len(self.problems)
+        self.error(message, path, position)
+        self.passed_over += len(self.problems) - before
 
     def warn(self, message: str, path: str = "", position: Position = NOWHERE) -> None:
         """Note something valid that a person should know."""

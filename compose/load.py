@@ -68,16 +68,18 @@ def load_project(
     stdin: Callable[[], str] | None = None,
     passes: Passes = ALL_PASSES,
     disk: Files = DISK,
+    use: Callable[[Project], object] | None = None,
 ) -> Project:
     """Load the project that `files` describe, later ones over earlier ones; "-" is standard input.
 
     `environ` is the process's environment, `disk` what all files are read from. `profiles` defaults to
-    `COMPOSE_PROFILES`. With `strict`, warnings are errors.
+    `COMPOSE_PROFILES`. With `strict`, warnings are errors. `use` is what the caller does with the project next: where
+    unknown keys are all that is wrong it is tried all the same, so that its problems are told in the same go.
     Raises `compose.errors.ComposeErrors` with every problem that was found.
     """
     with _uncollected():
         return _Loader(files, project_directory, env_files, environ, stdin, passes, disk).load(
-            project_name, profiles, strict
+            project_name, profiles, strict, use
         )
 
 
@@ -181,7 +183,9 @@ class _Loader:
 
     # ------------------------------------------------------------------------------------- the passes
 
-    def load(self, name: str | None, profiles: Sequence[str], strict: bool) -> Project:
+    def load(
+        self, name: str | None, profiles: Sequence[str], strict: bool, use: Callable[[Project], object] | None
+    ) -> Project:
         root, name = self._merged(name)
         root, disabled = self._profiles(root, profiles)
         if self._passes.env_files:
@@ -194,6 +198,11 @@ class _Loader:
             self._report.warn('there are no services: "services" is missing or empty', "", root.pos)
         if self._passes.consistency:
             check(root, self._report, disabled)
+        if use is not None and 0 < self._report.passed_over == len(self._report.problems):
+            try:
+                use(self._project(root, off, name))
+            except ComposeErrors as more:
+                self._report.problems += more.problems
         self._report.check()
         if strict and self._report.warnings:
             raise ComposeErrors(self._report.warnings)

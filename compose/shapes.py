@@ -459,7 +459,7 @@ class Obj(Shape[A]):
         if not path and entry is not None and any(entry.get(each) is not None for each in ("image", "build")):
             advice = advice or 'services stand under "services:"'
         hint = f": {advice}" if advice else "" if report.full else near_miss(key, tuple(self.fields))
-        report.error(f'unknown key "{shown(key)}"{hint}', path, node.key_position(key))
+        report.pass_over(f'unknown key "{shown(key)}"{hint}', path, node.key_position(key))
 
 
 class MapOrList(Shape[dict[str, A]]):

@@ -120,16 +120,19 @@ def load(given: Submission) -> Loaded:
                 missing.append(path)
             return super().read(path, most)
 
+    def specs(project: Project) -> StackSpecs:
+        return specs_of(project, given.stack or project.name)
+
     missing: list[str] = []
     files = Sent({f"{HERE}/{name}": data for name, data in given.files.items()})
     found = Loaded(missing=missing)
     try:
         found.project = load_project(
-            [f"{HERE}/{given.main}"], environ={"HOME": f"{HERE}/~", "PWD": HERE}, disk=files
+            [f"{HERE}/{given.main}"], environ={"HOME": f"{HERE}/~", "PWD": HERE}, disk=files, use=specs
         )
         found.warnings = found.project.warnings
         found.problems = _beside(found.project)
-        found.specs = specs_of(found.project, given.stack or found.project.name)
+        found.specs = specs(found.project)
         found.warnings = [*found.warnings, *found.specs.warnings, *_unbuilt(found.project, found.specs)]
     except ComposeErrors as errors:
         found.problems = [*found.problems, *errors.problems]

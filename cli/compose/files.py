@@ -55,8 +55,10 @@ class Sources:
     def directory(self) -> Path | None:
         return Path(self.project_directory) if self.project_directory else None
 
-    def project(self, passes: Passes | None = None) -> Project:
-        """Without `passes`, all of them run."""
+    def project(
+        self, passes: Passes | None = None, use: Callable[[Project], object] | None = None
+    ) -> Project:
+        """Without `passes`, all of them run. For `use` see `load_project`."""
         from compose.load import ALL_PASSES, load_project
 
         with explained():
@@ -64,6 +66,7 @@ class Sources:
                 self.files,
                 profiles=self.profiles,
                 strict=self.strict,
+                use=use,
                 passes=passes or ALL_PASSES,
                 **self._around(),
             )

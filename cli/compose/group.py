@@ -145,7 +145,7 @@ def check(as_stack: str, **options: Any) -> None:
     from compose.convert import convert_stack
 
     sources = Sources.of(options)
-    project = sources.project()
+    project = sources.project(use=lambda project: convert_stack(project, as_stack))
     with explained():
         specs = convert_stack(project, as_stack)
     show_warnings(warnings_of(project, specs, sources.strict))

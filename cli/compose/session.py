@@ -179,7 +179,7 @@ def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
     said = settings().sources
     if not needed and not said.files and (name := _named_alone(said)):
         return name, None
-    project = said.project()
+    project = said.project(use=_converted if needed else None)
     return project.name, project
 
 
@@ -200,13 +200,18 @@ def _named_alone(said: Sources) -> str:
     return ""
 
 
+def _converted(project: Project) -> StackSpecs:
+    from compose.convert import convert_stack
+
+    return convert_stack(project, project.name, one_machine=True)
+
+
 def specs_of(project: Project) -> StackSpecs:
     """The project's specs as a stack's, images with their tags, and warnings shown. Raises Invalid."""
-    from compose.convert import convert_stack
     from compose.deployment import with_tag
 
     with explained():
-        specs = convert_stack(project, project.name, one_machine=True)
+        specs = _converted(project)
     shown = warnings_of(project, specs, settings().sources.strict)
     show_warnings([each for each in shown if "has no effect: " not in each.message or _matters(each.path)])
     return replace(specs, services=tuple(map(with_tag, specs.services)))

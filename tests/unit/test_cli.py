@@ -898,3 +898,18 @@ def test_a_trace_is_as_grave_as_the_line_before_it(swarm: CliManager, level: str
         LogMessage(task_id=task, nanos=at, data=f"{text}\n".encode()) for at, (task, text) in enumerate(said)
     ]
     assert swarm("logs", "--raw", "--level", level, "--all").stdout.splitlines() == trace
+
+
+@pytest.mark.parametrize("command", ["compose check -f {}", "compose -f {} up", "stack deploy -c {} shop"])
+def test_an_unknown_key_and_a_bad_constraint_are_told_in_one_go(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str
+) -> None:
+    file = tmp_path / "compose.yml"
+    file.write_text(
+        "name: p\nservices:\n  a:\n    image: x\n    deploy: {placement: {constraints: [node.rol==manager]}}\n"
+        "    enviroment: {}\n"
+    )
+    assert run(command.format(file).split()) == 1
+    first, second = capsys.readouterr().err.splitlines()
+    assert "compose.yml:5:" in first and "did you mean node.role?" in first
+    assert "compose.yml:6:" in second and 'unknown key "enviroment"' in second
