@@ -33,6 +33,13 @@ class Answer:
     todo: tuple[str, ...] = ()
     log_of: str = ""
     """Id of the task whose last lines tell more; "" for none."""
+    of_data: tuple[str, ...] = ()
+    """Those of the sentences that tell which copy of a volume is gone on from."""
+
+    @property
+    def summary(self) -> str:
+        """For where there is little room: the first two sentences, and what becomes of data."""
+        return " ".join(text for place, text in enumerate(self.said) if place < 2 or text in self.of_data)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,10 +73,10 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     failures = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
     last = failures[0] if failures else None
     volumes = _volumes_of(found, tasks, cluster)
-    data = [text for each in volumes for text in _failover(each, cluster)]
+    data = tuple(text for each in volumes for text in _failover(each, cluster))
     if progress.verdict == "stable":
         said = (_well(progress, cluster), *_scar(failures, cluster), *data)
-        return Answer(about=name, well=True, said=said)
+        return Answer(about=name, well=True, said=said, of_data=data)
     trouble = " ".join([progress.why, *(each.reason for each in progress.lagging)])
     said = [
         _short_of(progress, tasks, cluster),
@@ -92,6 +99,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
         todo=tuple(filter(None, todo))
         or (f"Wait a moment; pyswarm service ps {name} shows how it goes on.",),
         log_of=last.id if last is not None and last.status.container_id else "",
+        of_data=data,
     )
 
 
@@ -293,7 +301,8 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
     for what, moment in (("copy", copied_at(found)), ("backup", found.backups.at)):
         if moment and not (what == "copy" and lost(cluster.known.node(found.node_id))):
             said.append(f"Its newest {what} is of {cluster.ago(moment)}.")
-    said += _failover(found, cluster)
+    data = tuple(_failover(found, cluster))
+    said += data
     ways = {
         "backup": f"pyswarm volume backup {name} starts another one.",
         "copy": "It is tried again within a minute; pyswarm doctor --all tells what the nodes lack.",
@@ -303,6 +312,7 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
         well=not failed,
         said=tuple(said) or ("It has no home: each node has its own, or nobody has written to it.",),
         todo=tuple(filter(None, (*(ways[what] for what in failed), _from_backup(found, cluster)))),
+        of_data=data,
     )
 
 

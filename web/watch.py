@@ -361,6 +361,7 @@ def _told(said: Said | None) -> dict[str, Any] | None:
     if said.answer is not None:
         found["trouble"] = {
             "said": list(said.answer.said),
+            "summary": said.answer.summary,
             "todo": list(said.answer.todo),
             "going": said.going,
             "log_of": said.answer.log_of,

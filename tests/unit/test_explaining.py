@@ -173,6 +173,9 @@ def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -
         "0 of 1 running, for 30 seconds.",
         "The volume data has a copy of 45 seconds ago, which takes over in 20 seconds.",
     )
+    held = [tasks[0], task(1, TaskState.PENDING, err="no suitable node"), task(1, FAILED, age=90, err="boom")]
+    found = explaining.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
+    assert (found.summary, len(found.said)) == (" ".join(found.said[:3]), 4) and "The volume" in found.said[2]
     saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
     assert "volume restore --node NODE data" in explaining.service(db, saved).todo[-1]
     after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])

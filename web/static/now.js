@@ -119,10 +119,10 @@ customElements.define(
       );
     }
 
-    #trouble({ kind, id, said, todo, going, log_of: log }) {
+    #trouble({ kind, id, summary, todo, going, log_of: log }) {
       const object = cluster.get(kind, id);
       const update = kind === "service" ? updateOf(object) : null;
-      const text = going && update ? `${update.word}: ${update.done} of ${update.total} are new.` : said.filter((each, i) => i < 2 || each.startsWith("The volume")).join(" ");
+      const text = going && update ? `${update.word}: ${update.done} of ${update.total} are new.` : summary;
       return h(
         "li",
         { key: `${kind}/${id}` },
