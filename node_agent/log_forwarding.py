@@ -18,6 +18,7 @@ from node_agent.ports import Paths, Wanted
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.gotemplate import Struct, Template
 from pyswarm.log_drivers import FORWARDING
+from pyswarm.log_position import Mark
 from pyswarm.objects import Node, Task
 
 log = logging.getLogger(__name__)
@@ -68,11 +69,10 @@ class Forwarder:
         sink = await asyncio.to_thread(open_sink, driver.name, driver.options, origin(task, self._node))
         mark = self._paths.task_state(task.id) / "forwarded"
         before = sent = _read(mark)
-        count, place = 0, (0, 0)
-        since = max(before[0] / 1e9 - 1e-6, 0.0)  # a float has no room for nanoseconds
+        count, place = 0, Mark()
         try:
-            async for line in self._logs.read(task.id, Wanted(follow=True, since=since)):
-                place = line.nanos, place[1] + 1 if line.nanos == place[0] else 1
+            async for line in self._logs.read(task.id, Wanted(follow=True, since=before.since)):
+                place = place.next(line.nanos)
                 if place <= before:
                     continue
                 await asyncio.to_thread(sink.send, line)
@@ -84,18 +84,18 @@ class Forwarder:
             sink.close()
 
 
-def _read(mark: Path) -> tuple[int, int]:
-    """The time of the last line that was sent, and its number among those that were written together."""
+def _read(mark: Path) -> Mark:
+    """The last line that was sent."""
     try:
         nanos, _, number = mark.read_text().partition(" ")
-        return int(nanos), int(number or "1")
+        return Mark(int(nanos), int(number or "1"))
     except (FileNotFoundError, ValueError):
-        return 0, 0
+        return Mark()
 
 
-def _write(mark: Path, sent: tuple[int, int]) -> None:
+def _write(mark: Path, sent: Mark) -> None:
     with suppress(OSError):  # the task's files may be gone with it
-        mark.write_text(f"{sent[0]} {sent[1]}")
+        mark.write_text(f"{sent.nanos} {sent.number}")
 
 
 def origin(task: Task, node: Node) -> Origin:
