@@ -59,8 +59,7 @@ from compose.shapes import (
     Text,
 )
 from compose.short import PROTOCOLS
-from pyswarm.autoscaling import AUTOSCALE_METRICS
-from pyswarm.specs import KEEP
+from pyswarm.choices import AUTOSCALE_METRICS, KEEP
 
 SPAN = maybe(Duration())
 

@@ -15,7 +15,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.autoscaling import AUTOSCALE_METRICS as AUTOSCALE_METRICS
+from pyswarm.choices import AUTOSCALE_METRICS as AUTOSCALE_METRICS
+from pyswarm.choices import KEEP as KEEP
 from pyswarm.message import Message, dataclass
 
 StrMap = Mapping[str, str]
@@ -543,8 +544,6 @@ NO_SIZE = (
 
 
 COPY_EVERY = 300.0
-KEEP = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
-"""restic's ways to say how many backups are kept."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
