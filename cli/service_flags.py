@@ -17,6 +17,7 @@ from cli import values
 from cli.completion import complete
 from cli.lazy import Command, option_set
 from cli.parameters import DURATION, Parsed
+from pyswarm import capabilities
 from pyswarm.errors import Invalid
 from pyswarm.specs import (
     ContainerSpec,
@@ -417,8 +418,8 @@ def _capabilities(spec: ContainerSpec, flags: Flags) -> tuple[tuple[str, ...], t
     """Adding what was dropped undoes the drop, and the other way round, as docker's update does."""
     if not flags["cap_add"] and not flags["cap_drop"]:
         return spec.cap_add, spec.cap_drop
-    adding = [values.capability(name) for name in flags["cap_add"] or ()]
-    dropping = [values.capability(name) for name in flags["cap_drop"] or ()]
+    adding = [capabilities.spelled(name) for name in flags["cap_add"] or ()]
+    dropping = [capabilities.spelled(name) for name in flags["cap_drop"] or ()]
     add, drop = set(spec.cap_add), set(spec.cap_drop)
     if "RESET" in (name.removeprefix("CAP_") for name in adding):
         add, adding = set(), [name for name in adding if name != "CAP_RESET"]

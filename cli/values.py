@@ -386,12 +386,6 @@ def host(text: str) -> str:
     return f"{address.strip('[]')} {name}"
 
 
-def capability(name: str) -> str:
-    """`--cap-add net_admin` as `CAP_NET_ADMIN`."""
-    upper = name.upper()
-    return upper if upper == "ALL" or upper.startswith("CAP_") else f"CAP_{upper}"
-
-
 def filters(entries: Sequence[str]) -> list[tuple[str, str]]:
     """`--filter key=value` words."""
     found: list[tuple[str, str]] = []

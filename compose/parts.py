@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any, Literal, cast
 
 from compose import model
+from pyswarm import capabilities
 from pyswarm.specs import (
     Autoscale,
     BackupSpec,
@@ -225,9 +226,7 @@ def host(entry: str) -> str:
     return f"{address} {name}"
 
 
-def capability(name: str) -> str:
-    upper = name.upper()
-    return upper if upper == "ALL" or upper.startswith("CAP_") else f"CAP_{upper}"
+capability = capabilities.spelled
 
 
 def security(options: Sequence[str]) -> tuple[bool, tuple[str, ...]]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from pyswarm.moments import duration_text
+
 _DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w)")
 _NANOSECONDS = {
     "ns": 1,
@@ -58,29 +60,7 @@ def _scaled(number: str, unit: int) -> int:
 
 def format_duration(nanoseconds: int) -> str:
     """As Go prints it: `1h30m0s`, `1m0s`, `1.5s`, `500ms`, `0s`."""
-    if nanoseconds == 0:
-        return "0s"
-    sign = "-" if nanoseconds < 0 else ""
-    rest = abs(nanoseconds)
-    for unit, size in (("ns", 1), ("µs", 1_000), ("ms", 1_000_000)):
-        if rest < size * 1_000:
-            return f"{sign}{_decimal(rest, size)}{unit}"
-    minutes, rest = divmod(rest, _NANOSECONDS["m"])
-    hours, minutes = divmod(minutes, 60)
-    text = f"{_decimal(rest, 1_000_000_000)}s"
-    if hours or minutes:
-        text = f"{minutes}m{text}"
-    if hours:
-        text = f"{hours}h{text}"
-    return sign + text
-
-
-def _decimal(value: int, unit: int) -> str:
-    whole, fraction = divmod(value, unit)
-    if not fraction:
-        return str(whole)
-    digits = str(fraction).rjust(len(str(unit)) - 1, "0").rstrip("0")
-    return f"{whole}.{digits}"
+    return duration_text(nanoseconds)
 
 
 def parse_size(text: str) -> int | None:

@@ -32,12 +32,17 @@ def from_mask(mask: int) -> frozenset[str]:
     return frozenset(name for number, name in enumerate(ALL) if mask >> number & 1)
 
 
+def spelled(name: str) -> str:
+    """`net_admin` as specs have it, `CAP_NET_ADMIN`, whether or not there is such a one."""
+    upper = name.upper()
+    return upper if upper == "ALL" or upper.startswith("CAP_") else f"CAP_{upper}"
+
+
 def canonical(name: str, where: str) -> str:
     """`net_admin` and `CAP_NET_ADMIN` as `CAP_NET_ADMIN`; ALL as `ALL`. Invalid for an unknown one."""
-    upper = name.strip().upper()
-    if upper in ("ALL", "CAP_ALL"):
+    full = spelled(name.strip())
+    if full in ("ALL", "CAP_ALL"):
         return "ALL"
-    full = upper if upper.startswith("CAP_") else f"CAP_{upper}"
     if full not in _KNOWN:
         raise Invalid(f"{where}: {name!r} is no Linux capability: see capabilities(7) for the names")
     return full

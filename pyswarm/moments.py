@@ -22,6 +22,28 @@ def duration(text: str) -> float:
     return sign * sum(float(match.group(1)) * _UNITS[match.group(2)] for match in found)
 
 
+def duration_text(nanos: int) -> str:
+    """Nanoseconds as Go's time.Duration prints them: `0s`, `1.5ms`, `1h0m5s`."""
+    sign, nanos = ("-", -nanos) if nanos < 0 else ("", nanos)
+    if nanos == 0:
+        return "0s"
+    for unit, size in (("ns", 1), ("µs", 1_000), ("ms", 1_000_000)):
+        if nanos < size * 1000:
+            return f"{sign}{_fraction(nanos, size)}{unit}"
+    minutes, rest = divmod(nanos, 60_000_000_000)
+    seconds = _fraction(rest, 1_000_000_000)
+    if not minutes:
+        return f"{sign}{seconds}s"
+    hours, minutes = divmod(minutes, 60)
+    return f"{sign}{f'{hours}h' if hours else ''}{minutes}m{seconds}s"
+
+
+def _fraction(nanos: int, unit: int) -> str:
+    whole, rest = divmod(nanos, unit)
+    digits = str(rest).rjust(len(str(unit)) - 1, "0").rstrip("0") if rest else ""
+    return f"{whole}.{digits}" if digits else str(whole)
+
+
 def moment(text: str, now: float) -> float:
     """`42m` (ago), `2026-01-02T15:04:05Z`, `2026-01-02` or Unix seconds, as Unix seconds; 0 for ""."""
     if not text:

@@ -28,7 +28,7 @@ from cli.compose.session import ComposeCommand, Scope, in_project, note, say, sp
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
 from cli.signals import INTERRUPTS, handling
-from pyswarm import nodes
+from pyswarm import capabilities, nodes
 from pyswarm.api import ExecStart
 from pyswarm.concurrency import Background, beside, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -238,8 +238,8 @@ def _wanted(
         labels=values.pairs(options["label"]),
         user=options["user"],
         workdir=options["workdir"],
-        cap_add=tuple(map(values.capability, options["cap_add"])),
-        cap_drop=tuple(map(values.capability, options["cap_drop"])),
+        cap_add=tuple(map(capabilities.spelled, options["cap_add"])),
+        cap_drop=tuple(map(capabilities.spelled, options["cap_drop"])),
         aliases=bool(options["use_aliases"]),
         tty=tty,
         stdin=stdin,

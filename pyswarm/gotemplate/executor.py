@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NoReturn
 
 from pyswarm.gotemplate.functions import FUNCTIONS, STANDARD, CallError
-from pyswarm.gotemplate.parser import BUILTINS, Parser
+from pyswarm.gotemplate.parser import Parser
 from pyswarm.gotemplate.tree import (
     Action,
     Branch,
@@ -45,6 +45,8 @@ class _Continue(Exception):
 
 
 _NOTHING = object()
+Scope = list[tuple[str, Value]]
+"""Variables and their values, the innermost last."""
 
 
 class Template:
@@ -61,7 +63,7 @@ class Template:
         self.source = source
         self.strict = strict
         self.functions = FUNCTIONS if functions is None else {**FUNCTIONS, **functions}
-        parser = Parser(source, frozenset(self.functions) | BUILTINS)
+        parser = Parser(source, frozenset((*self.functions, *STANDARD, "and", "or")))
         self.root = parser.parse()
         self.templates = parser.templates
 
@@ -93,11 +95,11 @@ class _Executor:
 
     # --------------------------------------------------------------------------------------- statements
 
-    def _walk_all(self, nodes: Sequence[Node], dot: Value, scope: list[tuple[str, Value]]) -> None:
+    def _walk_all(self, nodes: Sequence[Node], dot: Value, scope: Scope) -> None:
         for node in nodes:
             self._walk(node, dot, scope)
 
-    def _walk(self, node: Node, dot: Value, scope: list[tuple[str, Value]]) -> None:
+    def _walk(self, node: Node, dot: Value, scope: Scope) -> None:
         if isinstance(node, Text):
             self.out.append(node.text)
         elif isinstance(node, Action):
@@ -113,7 +115,7 @@ class _Executor:
         elif isinstance(node, Jump):
             raise _Break if node.text == "break" else _Continue
 
-    def _if_with(self, node: Branch, dot: Value, scope: list[tuple[str, Value]]) -> None:
+    def _if_with(self, node: Branch, dot: Value, scope: Scope) -> None:
         value = self._pipe(node.pipe, dot, scope)
         inner = value if node.kind == "with" else dot
         if truth(value):
@@ -121,17 +123,14 @@ class _Executor:
         else:
             self._walk_all(node.other, dot, scope)
 
-    def _range(self, node: Branch, dot: Value, scope: list[tuple[str, Value]]) -> None:
+    def _range(self, node: Branch, dot: Value, scope: Scope) -> None:
         value = self._pipe(node.pipe, dot, scope, declare=False)
         mark, some = len(scope), False
         for key, item in self._items(node, value):
             some = True
             names = node.pipe.declared
-            if node.pipe.assign:
-                for name, each in zip(names, (item,) if len(names) == 1 else (key, item), strict=False):
-                    _assign(scope, name, each)
-            elif names:
-                scope.extend(zip(names, (item,) if len(names) == 1 else (key, item), strict=False))
+            for name, each in zip(names, (item,) if len(names) == 1 else (key, item), strict=False):
+                _set(scope, name, each, node.pipe.assign)
             try:
                 self._walk_all(node.body, item, scope)
             except _Continue:
@@ -155,7 +154,7 @@ class _Executor:
         first = node.pipe.commands[-1].args[0] if node.pipe.commands else node
         return self._fail(first, f"range can't iterate over {printed(value)}")
 
-    def _call(self, node: Call, dot: Value, scope: list[tuple[str, Value]]) -> None:
+    def _call(self, node: Call, dot: Value, scope: Scope) -> None:
         body = self.template.templates.get(node.name)
         if body is None:
             self._fail(node, f'template "{node.name}" not defined')
@@ -168,18 +167,15 @@ class _Executor:
 
     # --------------------------------------------------------------------------------------- expressions
 
-    def _pipe(self, pipe: Pipe, dot: Value, scope: list[tuple[str, Value]], declare: bool = True) -> Value:
+    def _pipe(self, pipe: Pipe, dot: Value, scope: Scope, declare: bool = True) -> Value:
         value: Value = _NOTHING
         for command in pipe.commands:
             value = self._command(command, value, dot, scope)
         for name in pipe.declared if declare else ():
-            if pipe.assign:
-                _assign(scope, name, value)
-            else:
-                scope.append((name, value))
+            _set(scope, name, value, pipe.assign)
         return value
 
-    def _command(self, command: Command, final: Value, dot: Value, scope: list[tuple[str, Value]]) -> Value:
+    def _command(self, command: Command, final: Value, dot: Value, scope: Scope) -> Value:
         first, rest = command.args[0], command.args[1:]
         if isinstance(first, Function):
             return self._function(command, first, rest, final, dot, scope)
@@ -191,7 +187,7 @@ class _Executor:
             self._fail(first, "nil is not a command")
         return self._argument(first, dot, scope)
 
-    def _argument(self, node: Node, dot: Value, scope: list[tuple[str, Value]]) -> Value:
+    def _argument(self, node: Node, dot: Value, scope: Scope) -> Value:
         if isinstance(node, Literal):
             return node.value
         if isinstance(node, Dot):
@@ -204,9 +200,7 @@ class _Executor:
             return self._function(node, node, [], _NOTHING, dot, scope)
         return self._access(node, [], _NOTHING, dot, scope)
 
-    def _access(
-        self, node: Node, args: list[Node], final: Value, dot: Value, scope: list[tuple[str, Value]]
-    ) -> Value:
+    def _access(self, node: Node, args: list[Node], final: Value, dot: Value, scope: Scope) -> Value:
         """A field, variable or chain, its last name called with the arguments if it is a method."""
         if isinstance(node, Field):
             value, names = dot, node.names
@@ -260,13 +254,7 @@ class _Executor:
         return self._fail(node, f"can't evaluate field {name} in type {go_type_of(value)}")
 
     def _function(
-        self,
-        node: Node,
-        function: Node,
-        args: list[Node],
-        final: Value,
-        dot: Value,
-        scope: list[tuple[str, Value]],
+        self, node: Node, function: Node, args: list[Node], final: Value, dot: Value, scope: Scope
     ) -> Value:
         name = function.text
         if name in ("and", "or") and name not in self.template.functions:
@@ -283,13 +271,7 @@ class _Executor:
             self._fail(function, f"wrong number or type of args for {name}: got {len(given)}")
 
     def _shortcut(
-        self,
-        node: Node,
-        conjunction: bool,
-        args: list[Node],
-        final: Value,
-        dot: Value,
-        scope: list[tuple[str, Value]],
+        self, node: Node, conjunction: bool, args: list[Node], final: Value, dot: Value, scope: Scope
     ) -> Value:
         """`and` stops at the first empty argument, `or` at the first that is not."""
         value: Value = _NOTHING
@@ -305,11 +287,15 @@ class _Executor:
         return value
 
 
-def _lookup(scope: list[tuple[str, Value]], name: str) -> Value:
+def _lookup(scope: Scope, name: str) -> Value:
     return next(value for known, value in reversed(scope) if known == name)
 
 
-def _assign(scope: list[tuple[str, Value]], name: str, value: Value) -> None:
+def _set(scope: Scope, name: str, value: Value, assign: bool) -> None:
+    """`=` gives the innermost variable of that name the value, `:=` makes a new one."""
+    if not assign:
+        scope.append((name, value))
+        return
     for index in range(len(scope) - 1, -1, -1):
         if scope[index][0] == name:
             scope[index] = (name, value)

@@ -25,10 +25,6 @@ from pyswarm.gotemplate.tree import (
     Variable,
 )
 
-BUILTINS = frozenset(
-    ("and", "call", "html", "index", "slice", "js", "len", "not", "or", "print", "printf", "println")
-) | frozenset(("urlquery", "eq", "ge", "gt", "le", "lt", "ne"))
-
 
 class Parser:
     """Recursive descent over the tokens, after Go's text/template/parse."""
@@ -99,7 +95,7 @@ class Parser:
         elif word.text == "define":
             self._define()
         else:
-            nodes.append(self._template(opening, word.text))
+            nodes.append(self._template(word.text))
         return None
 
     def _plain(self, opening: Token) -> Node:
@@ -161,7 +157,7 @@ class Parser:
         self.variables = outer
         self.templates[name] = body
 
-    def _template(self, opening: Token, kind: str) -> Node:
+    def _template(self, kind: str) -> Node:
         context = "template clause" if kind == "template" else "block clause"
         pos = self._skip_space().pos
         name = self._name(context)
@@ -175,7 +171,6 @@ class Parser:
             body, _ = self._list()
             self.variables = outer
             self.templates[name] = body
-        del opening
         shown = f'{{{{template "{name}"' + (f" {pipe.text}" if pipe else "") + "}}"
         return Call(pos, shown, name, pipe)
 
@@ -261,8 +256,7 @@ class Parser:
             return Variable(pos, node.text + suffix, node.name, node.names + names)
         if isinstance(node, (Literal, Nil, Dot)):
             self.fail(f"unexpected . after term {node.text!r}".replace("'", '"'))
-        shown = f"({node.text})" if isinstance(node, Pipe) else node.text
-        return Chain(pos, shown + suffix, node, names)
+        return Chain(pos, _argument(node) + suffix, node, names)
 
     def _term(self) -> Node | None:
         token = self._peek()

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from pyswarm.errors import Invalid
+from pyswarm.moments import duration_text as duration_text
 
 # Values of templates are whatever JSON can hold, and callables: nothing narrower than Any describes them.
 Value = Any
@@ -56,28 +57,6 @@ class Duration(int):
 
     def shown(self) -> str:
         return duration_text(int(self))
-
-
-def duration_text(nanos: int) -> str:
-    """Nanoseconds as Go's time.Duration prints them: `0s`, `1.5ms`, `1h0m5s`."""
-    sign, nanos = ("-", -nanos) if nanos < 0 else ("", nanos)
-    if nanos == 0:
-        return "0s"
-    for unit, size in (("ns", 1), ("µs", 1_000), ("ms", 1_000_000)):
-        if nanos < size * 1000:
-            return f"{sign}{_fraction(nanos, size)}{unit}"
-    minutes, rest = divmod(nanos, 60_000_000_000)
-    seconds = _fraction(rest, 1_000_000_000)
-    if not minutes:
-        return f"{sign}{seconds}s"
-    hours, minutes = divmod(minutes, 60)
-    return f"{sign}{f'{hours}h' if hours else ''}{minutes}m{seconds}s"
-
-
-def _fraction(nanos: int, unit: int) -> str:
-    whole, rest = divmod(nanos, unit)
-    digits = str(rest).rjust(len(str(unit)) - 1, "0").rstrip("0") if rest else ""
-    return f"{whole}.{digits}" if digits else str(whole)
 
 
 class _NoValue:
