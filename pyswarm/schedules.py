@@ -9,13 +9,13 @@ cronsim (2.9) is not used: asked within an hour that the clock repeats, it names
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pyswarm.errors import Invalid
+from pyswarm.moments import duration
 
 MACROS = {
     "@yearly": "0 0 1 1 *",
@@ -30,8 +30,6 @@ MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", 
 DAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 HORIZON = timedelta(days=9 * 366)
 """A time that is not within this has no next one (the longest gap, between two 29 February, is 8 years)."""
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|h|m|s)")
-_UNITS = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,11 +163,11 @@ def _zone(name: str) -> tzinfo:
         ) from None
 
 
-def _every(text: str, duration: str) -> float:
-    parts = _DURATION.findall(duration)
-    if not parts or "".join(number + unit for number, unit in parts) != duration:
-        raise Invalid(f"schedule {text!r}: write @every with a duration such as 90s or 1h30m")
-    seconds = sum(float(number) * _UNITS[unit] for number, unit in parts)
+def _every(text: str, span: str) -> float:
+    try:
+        seconds = duration(span)
+    except Invalid:
+        raise Invalid(f"schedule {text!r}: write @every with a duration such as 90s or 1h30m") from None
     if seconds < 1:
         raise Invalid(f"schedule {text!r}: a second is the shortest interval")
     return seconds
