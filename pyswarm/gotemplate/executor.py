@@ -265,7 +265,7 @@ class _Executor:
         try:
             call = self.template.functions.get(name) or STANDARD[name]
             return call(*given)
-        except CallError as error:
+        except (CallError, ValueError, OverflowError) as error:
             self._fail(node, f"error calling {name}: {error}")
         except TypeError:
             self._fail(function, f"wrong number or type of args for {name}: got {len(given)}")

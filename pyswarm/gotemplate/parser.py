@@ -264,7 +264,12 @@ class Parser:
         if make is None:
             return None
         self._next()
-        return make(self, token)
+        try:
+            return make(self, token)
+        except (ValueError, OverflowError):  # of a literal
+            self.fail(
+                f"malformed {'character constant' if token.kind == 'char' else token.kind}: {token.text}"
+            )
 
     def word(self, token: Token) -> Node:
         if token.text not in self.functions:
@@ -287,7 +292,8 @@ class Parser:
         return Literal(token.pos, token.text, _number(token.text))
 
     def char(self, token: Token) -> Node:
-        return Literal(token.pos, token.text, ord(_unquote('"' + token.text[1:-1] + '"')))
+        (character,) = _unquote(token.text)
+        return Literal(token.pos, token.text, ord(character))
 
     def string(self, token: Token) -> Node:
         return Literal(token.pos, token.text, _unquote(token.text))

@@ -265,3 +265,11 @@ def test_what_an_earlier_release_accepted_can_still_be_scaled() -> None:
 def test_a_tag_is_of_ascii_as_for_nodes_and_compose_files() -> None:
     with pytest.raises(Invalid, match="is not a valid reference"):
         validate.service(container(image="nginx:größe"))
+
+
+@pytest.mark.parametrize(
+    "text", ["{{ 'jinja' }}", "{{''}}", "{{0x_}}", '{{"\\U99999999"}}', '{{printf "%c" -1}}']
+)
+def test_braces_with_what_is_no_value_of_go_are_refused_with_the_way_out(text: str) -> None:
+    with pytest.raises(Invalid, match=r"env\[0\]: template: .*braces that are text are written"):
+        validate.service(container(env=(f"A={text}",)))
