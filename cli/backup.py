@@ -89,10 +89,10 @@ def _passphrase(file: Path) -> str:
 
 
 async def _saved(config: NodeConfig, file: Path, passphrase: str) -> int:
-    from manager.identity import etcd_tls
+    from manager.keys.identity import etcd_tls
+    from manager.raft.voting import etcd_config
     from manager.store import backup
     from manager.store.etcd import EtcdStore
-    from manager.voting import etcd_config
     from pyswarm.clock import SystemClock
 
     sealer = await _sealer(config)

@@ -24,9 +24,6 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.machines import SilentMachines
 from manager.dispatcher.records import still_down
 from manager.dispatcher.service import Dispatcher
-from manager.dispatcher.volume_copy import Locks
-from manager.dispatcher.volume_keeper import VolumeKeeper
-from manager.dispatcher.volume_mover import VolumeMover
 from manager.garbage import Garbage
 from manager.keys import trust
 from manager.keys.ca import Authority, CAService
@@ -40,6 +37,9 @@ from manager.raft.role_manager import Resign, RoleManager
 from manager.scheduler.scheduler import Scheduler
 from manager.state import Changed, Reconciler, State, View
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, StaleWrite, Store
+from manager.volumes.copy import Locks
+from manager.volumes.keeper import VolumeKeeper
+from manager.volumes.mover import VolumeMover
 from pyswarm.clock import Clock, IdSource
 from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
 from pyswarm.spans import timed

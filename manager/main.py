@@ -24,9 +24,9 @@ import grpc.aio
 from manager import bootstrap
 from manager.control.service import ManagerInfo
 from manager.engine_sockets import EngineSockets
-from manager.identity import CERTIFICATE_CHECK, api_tls, etcd_tls, follow_certificate, served_certificate
 from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
+from manager.keys.identity import CERTIFICATE_CHECK, api_tls, etcd_tls, follow_certificate, served_certificate
 from manager.keys.lock import Vault
 from manager.keys.locked import NotLocked, VaultService, unlocked
 from manager.keys.sealer import Sealer
@@ -39,12 +39,12 @@ from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.etcd_trouble import MemberRemoved
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
+from manager.raft.voting import ask, etcd_config, has_others, joined, others
 from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import Tls
 from manager.store.layout import in_parts
 from manager.store.schema import refuse_newer
-from manager.voting import ask, etcd_config, has_others, joined, others
 from pyswarm import __version__, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock

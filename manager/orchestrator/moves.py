@@ -4,7 +4,7 @@ Keys: `("move", group)`; `("node", id)` of a node that takes tasks again. Volume
 together, and change their home in one transaction: up to then their data are where they were, and from then on where
 they are to be. Each goes through
 
-    copying    while the services run; done by `manager.dispatcher.volume_mover`
+    copying    while the services run; done by `manager.volumes.mover`
     copied     nearly all is there; when all of the group are as far, the services are told to stop
     stopping   until no container has any of them
     finishing  the rest is copied, and both ends are compared; done by the same

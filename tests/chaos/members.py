@@ -20,10 +20,10 @@ from typing import Any, TypeVar
 
 from cli.machine.lab import Lab, Machine
 from cli.trust import progress
-from manager.identity import etcd_tls
+from manager.keys.identity import etcd_tls
 from manager.raft.membership import Membership
+from manager.raft.voting import etcd_config
 from manager.store.etcd import EtcdStore
-from manager.voting import etcd_config
 from pyswarm import nodeconfig, pki
 from pyswarm.api import RotateRequest
 from pyswarm.client import Client

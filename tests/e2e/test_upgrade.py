@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from manager.identity import etcd_tls
+from manager.keys.identity import etcd_tls
 from manager.keys.sealer import Sealer
+from manager.raft.voting import etcd_config
 from manager.store import Put
 from manager.store.etcd import EtcdStore
-from manager.voting import etcd_config
 from pyswarm import nodeconfig, supervisor
 from pyswarm.objects import SCHEMA_VERSION, Cluster
 from tests.e2e.cluster import busybox_context, until

@@ -18,13 +18,13 @@ from manager.controller import Controller, Mutation
 from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.service import Dispatcher
-from manager.dispatcher.volume_mover import noted, to_copy
 from manager.orchestrator import TaskUse, reconcilers
 from manager.planner import Planner
 from manager.scheduler.scheduler import Scheduler
 from manager.state import Reconciler, State, View
 from manager.store import Change, Fence, Put
 from manager.store.memory import MemoryServer, MemoryStore
+from manager.volumes.mover import noted, to_copy
 from node_agent.tables import Tables
 from pyswarm.clock import IdSource, SeededIds
 from pyswarm.errors import PyswarmError, Unavailable

@@ -12,9 +12,9 @@ from pathlib import Path
 import grpc.aio
 import pytest
 
-from manager import identity as manager_identity
-from manager.identity import etcd_tls, follow_certificate, served_certificate
+from manager.keys import identity as manager_identity
 from manager.keys.ca import Authority, CAService
+from manager.keys.identity import etcd_tls, follow_certificate, served_certificate
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy

@@ -6,9 +6,9 @@ import pytest
 
 from manager.control.desired import create_service
 from manager.control.volumes import bind_volume, move_volume
-from manager.dispatcher.volume_copy import backup_of, kept_volume
 from manager.orchestrator.copies import backup_secret
 from manager.state import State
+from manager.volumes.copy import backup_of, kept_volume
 from pyswarm.client import Client
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid

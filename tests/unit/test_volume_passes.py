@@ -10,11 +10,11 @@ import pytest
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.volume_copy import Copy, Locks
-from manager.dispatcher.volume_keeper import VolumeKeeper
-from manager.dispatcher.volume_mover import VolumeMover
 from manager.state import Changed, State
 from manager.store.memory import MemoryStore
+from manager.volumes.copy import Copy, Locks
+from manager.volumes.keeper import VolumeKeeper
+from manager.volumes.mover import VolumeMover
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import beside
@@ -84,7 +84,7 @@ async def test_a_move_that_is_given_up_copies_no_further() -> None:
 
 async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     """To look through a million files takes longer than what counts as short."""
-    monkeypatch.setattr("manager.dispatcher.volume_mover.SHORT", 0.0)
+    monkeypatch.setattr("manager.volumes.mover.SHORT", 0.0)
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
     mover = VolumeMover(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)

@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
-from manager.dispatcher.volume_copy import Copy, backup_of, data_path_of, kept_volume
-from manager.dispatcher.volume_work import VolumeWork
 from manager.orchestrator.copies import Due, backups_due, due, misreported, pause, with_copy
 from manager.planner import Transaction
 from manager.state import Changed, View
+from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume
+from manager.volumes.work import VolumeWork
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, Volume, VolumeCopy
 

@@ -8,7 +8,7 @@ import socket
 from typing import Any
 
 from manager import bootstrap
-from manager.identity import api_tls, etcd_tls
+from manager.keys.identity import api_tls, etcd_tls
 from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.raft.etcd_config import EtcdConfig

@@ -13,12 +13,12 @@ import math
 from collections.abc import Sequence
 from dataclasses import replace
 
-from manager.dispatcher.volume_copy import Copy, backup_of, data_path_of, kept_volume
-from manager.dispatcher.volume_work import VolumeWork
 from manager.orchestrator.copies import copy_on
 from manager.orchestrator.moves import users
 from manager.planner import Transaction
 from manager.state import Changed, View
+from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume
+from manager.volumes.work import VolumeWork
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
 

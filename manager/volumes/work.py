@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.dispatcher.volume_copy import Locks
+from manager.volumes.copy import Locks
 from pyswarm.clock import Clock, IdSource
 from pyswarm.concurrency import Background
 from pyswarm.objects import Volume
