@@ -208,7 +208,7 @@ class Controller:
 
     async def _reload(self) -> None:
         """Read everything again; tells the observers the difference to what they knew."""
-        known = {(kind_of(o), o.id): o for o in _all_objects(self.state)}
+        known = {(kind_of(o), o.id): o for o in self.state.view.objects()}
         if self._stale_in_a_row > 1:
             await asyncio.sleep(RELOAD_PAUSE)
         while True:
@@ -400,24 +400,6 @@ def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> C
     if written is None and (after is not None or before is None):
         return None
     return Changed(before, written, by.get((kind, id), ""))
-
-
-def _all_objects(state: State) -> list[Object]:
-    view = state.view
-    return [
-        obj
-        for objects in (
-            [view.cluster] if view.cluster else [],
-            view.nodes(),
-            view.services(),
-            view.tasks(),
-            view.networks(),
-            view.volumes(),
-            view.secrets(),
-            view.configs(),
-        )
-        for obj in objects
-    ]
 
 
 def _change(before: Object | None, after: Object | None) -> Change | None:

@@ -15,7 +15,6 @@ from pathlib import Path
 
 from manager.allocator import Allocator, check_network
 from manager.control.guard import Guard
-from manager.control.query import objects
 from manager.control.service import Control, ManagerInfo
 from manager.control.stacks import Builder
 from manager.controller import Controller
@@ -88,7 +87,7 @@ class ControllerStore:
 
     async def list(self, kind: Kind | None = None) -> Listing:
         def read(view: View) -> Listing:
-            found = [each for every in KINDS if kind in (None, every) for each in objects(view, every)]
+            found = view.objects() if kind is None else view.all(KINDS[kind])
             return Listing(tuple(found), self._controller.state.revision)
 
         return await self._controller.read(read)

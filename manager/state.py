@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol, TypeVar, cast, overload
+from typing import Any, Generic, Protocol, TypeVar, cast, overload
 
 from pyswarm.clock import IdSource
 from pyswarm.objects import (
@@ -20,6 +20,7 @@ from pyswarm.objects import (
     Kind,
     Network,
     Node,
+    NodeState,
     Object,
     Secret,
     Service,
@@ -28,6 +29,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
+from pyswarm.specs import ClusterSpec, FileReference, TaskSpec
 from pyswarm.tasks import slot_key
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -53,115 +55,75 @@ class Changed:
         assert obj is not None
         return obj
 
+    def of(self, kind: type[ObjectT]) -> tuple[ObjectT | None, ObjectT | None]:
+        """Before and after, where the object is of this kind; else None twice."""
+        before, after = self.before, self.after
+        return before if isinstance(before, kind) else None, after if isinstance(after, kind) else None
 
-class Index:
-    """Ids of objects by a key that is a function of the object; insertion ordered, so iteration is stable."""
 
-    def __init__(self, keys: Callable[[Object], Iterable[str]]) -> None:
+class Index(Generic[ObjectT]):
+    """Objects of one table by keys that are a function of the object; insertion ordered, so iteration is stable."""
+
+    def __init__(self, table: Mapping[str, ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> None:
+        self._table = table
         self._keys = keys
         self._ids: dict[str, dict[str, None]] = defaultdict(dict)
 
-    def replace(self, before: Object | None, after: Object | None) -> None:
+    def replace(self, id: str, before: ObjectT | None, after: ObjectT | None) -> None:
         old = list(self._keys(before)) if before is not None else []
         new = list(self._keys(after)) if after is not None else []
         if old == new:
             return
         for key in old:
             ids = self._ids[key]
-            assert before is not None
-            ids.pop(before.id, None)
+            ids.pop(id, None)
             if not ids:
                 del self._ids[key]
         for key in new:
-            assert after is not None
-            self._ids[key][after.id] = None
+            self._ids[key][id] = None
 
-    def get(self, key: str) -> Collection[str]:
-        return self._ids.get(key, {})
-
-    def keys(self) -> Collection[str]:
-        return self._ids.keys()
+    def get(self, key: str) -> list[ObjectT]:
+        table = self._table
+        return [table[id] for id in self._ids.get(key, ())]
 
 
-def _task_service(obj: Object) -> Iterable[str]:
-    return (obj.service_id,) if isinstance(obj, Task) else ()
+def _ids(files: Iterable[FileReference]) -> Iterable[str]:
+    return [file.source_id for file in files]
 
 
-def _task_node(obj: Object) -> Iterable[str]:
-    return (obj.node_id,) if isinstance(obj, Task) and obj.node_id else ()
+def _files(spec: TaskSpec) -> Iterable[str]:
+    return _ids((*spec.container.configs, *spec.container.secrets))
 
 
-def _task_slot(obj: Object) -> Iterable[str]:
-    return (slot_key(obj),) if isinstance(obj, Task) else ()
-
-
-def _task_network(obj: Object) -> Iterable[str]:
-    return [a.network_id for a in obj.networks] if isinstance(obj, Task) else ()
-
-
-def _task_config(obj: Object) -> Iterable[str]:
-    if not isinstance(obj, Task):
-        return ()
-    container = obj.spec.container
-    if not container.configs and not container.secrets:
-        return ()
-    return {r.source_id: None for r in (*container.configs, *container.secrets)}
-
-
-def _service_network(obj: Object) -> Iterable[str]:
-    return [n.target for n in obj.spec.task.networks] if isinstance(obj, Service) else ()
-
-
-def _service_secret(obj: Object) -> Iterable[str]:
-    return [s.source_id for s in obj.spec.task.container.secrets] if isinstance(obj, Service) else ()
-
-
-def _service_config(obj: Object) -> Iterable[str]:
-    return [c.source_id for c in obj.spec.task.container.configs] if isinstance(obj, Service) else ()
-
-
-def _service_volume(obj: Object) -> Iterable[str]:
-    if not isinstance(obj, Service):
-        return ()
-    return {
-        m.source: None for m in obj.spec.task.container.mounts if m.type in ("volume", "cluster") and m.source
-    }
-
-
-def _service_dependency(obj: Object) -> Iterable[str]:
-    return [d.service for d in obj.spec.depends_on] if isinstance(obj, Service) else ()
+def _volumes(spec: TaskSpec) -> Iterable[str]:
+    return [m.source for m in spec.container.mounts if m.type in ("volume", "cluster") and m.source]
 
 
 class Tables:
-    """Objects by kind and id, with indexes. Mutable; owned by one `State` or one overlay `View`."""
+    """Objects by kind and id, with indexes. Mutable; owned by one `State`."""
 
     def __init__(self) -> None:
         self.objects: dict[Kind, dict[str, Object]] = {kind: {} for kind in KINDS}
         self.names: dict[tuple[Kind, str], str] = {}
-        self.tasks_by_service = Index(_task_service)
-        self.tasks_by_node = Index(_task_node)
-        self.tasks_by_slot = Index(_task_slot)
-        self.tasks_by_network = Index(_task_network)
-        self.tasks_by_config = Index(_task_config)
-        self.services_by_network = Index(_service_network)
-        self.services_by_secret = Index(_service_secret)
-        self.services_by_config = Index(_service_config)
-        self.services_by_volume = Index(_service_volume)
-        self.services_by_dependency = Index(_service_dependency)
-        self._task_indexes = (
-            self.tasks_by_service,
-            self.tasks_by_node,
-            self.tasks_by_slot,
-            self.tasks_by_network,
-            self.tasks_by_config,
-        )
-        self._service_indexes = (
-            self.services_by_network,
-            self.services_by_secret,
-            self.services_by_config,
-            self.services_by_volume,
-            self.services_by_dependency,
-        )
+        self._indexes: dict[Kind, list[Index[Any]]] = {kind: [] for kind in KINDS}  # `Any`: of that kind
+        self.tasks_by_service = self._index(Task, lambda task: (task.service_id,))
+        self.tasks_by_node = self._index(Task, lambda task: (task.node_id,) if task.node_id else ())
+        self.tasks_by_slot = self._index(Task, lambda task: (slot_key(task),))
+        self.tasks_by_network = self._index(Task, lambda task: [a.network_id for a in task.networks])
+        self.tasks_by_file = self._index(Task, lambda task: _files(task.spec))
+        self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
+        self.services_by_secret = self._index(Service, lambda s: _ids(s.spec.task.container.secrets))
+        self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
+        self.services_by_volume = self._index(Service, lambda s: _volumes(s.spec.task))
+        self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
+
+    def table(self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
+        return cast("Mapping[str, ObjectT]", self.objects[_KIND_NAMES[kind]])  # each holds its kind alone
+
+    def _index(self, kind: type[ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> Index[ObjectT]:
+        index = Index(self.table(kind), keys)
+        self._indexes[_KIND_NAMES[kind]].append(index)
+        return index
 
     def replace(self, kind: Kind, id: str, after: Object | None) -> Changed | None:
         """Put `after` in the place of the object; None when nothing was and nothing is there."""
@@ -177,10 +139,8 @@ class Tables:
             del self.names[kind, name]
         if after is not None and (name := unique_name(after)):
             self.names[kind, name] = id
-        for index in (
-            self._task_indexes if kind == "task" else self._service_indexes if kind == "service" else ()
-        ):
-            index.replace(before, after)
+        for index in self._indexes[kind]:
+            index.replace(id, before, after)
         return Changed(before, after)
 
 
@@ -195,37 +155,42 @@ class View:
         """A fresh identifier for an object that a plan creates."""
         return self._ids.new_id()
 
-    def _all(self, kind: Kind, cls: type[ObjectT]) -> Iterator[ObjectT]:
-        del cls
-        return cast("Iterator[ObjectT]", iter(self._tables.objects[kind].values()))
+    def all(self, kind: type[ObjectT]) -> Iterator[ObjectT]:
+        return iter(self._tables.table(kind).values())
 
-    def _get(self, kind: Kind, id: str) -> Object | None:
-        return self._tables.objects[kind].get(id)
+    def objects(self) -> Iterator[Object]:
+        """Of all kinds."""
+        return (obj for table in self._tables.objects.values() for obj in table.values())
 
     @property
     def cluster(self) -> Cluster | None:
-        return cast("Cluster | None", next(iter(self._tables.objects["cluster"].values()), None))
+        return next(self.all(Cluster), None)
+
+    @property
+    def settings(self) -> ClusterSpec:
+        """The cluster's; the defaults while it has no record."""
+        return (self.cluster or _UNRECORDED).spec
 
     def nodes(self) -> Iterator[Node]:
-        return self._all("node", Node)
+        return self.all(Node)
 
     def services(self) -> Iterator[Service]:
-        return self._all("service", Service)
+        return self.all(Service)
 
     def tasks(self) -> Iterator[Task]:
-        return self._all("task", Task)
+        return self.all(Task)
 
     def networks(self) -> Iterator[Network]:
-        return self._all("network", Network)
+        return self.all(Network)
 
     def volumes(self) -> Iterator[Volume]:
-        return self._all("volume", Volume)
+        return self.all(Volume)
 
     def secrets(self) -> Iterator[Secret]:
-        return self._all("secret", Secret)
+        return self.all(Secret)
 
     def configs(self) -> Iterator[Config]:
-        return self._all("config", Config)
+        return self.all(Config)
 
     @overload
     def get(self, kind: type[ObjectT], id: str) -> ObjectT | None: ...
@@ -234,10 +199,20 @@ class View:
     def get(self, kind: type[ObjectT] | Kind, id: str) -> Object | None:
         """By class or kind name, and id: `view.get(Task, id)`."""
         name = kind if isinstance(kind, str) else _KIND_NAMES[kind]
-        return self._get(name, id)
+        return self._tables.objects[name].get(id)
 
     def node(self, id: str) -> Node | None:
         return self.get(Node, id)
+
+    def is_ready(self, node_id: str) -> bool:
+        """Whether there is such a node, and its agent is heard."""
+        node = self.get(Node, node_id)
+        return node is not None and node.status.state == NodeState.READY
+
+    def hostname(self, node_id: str) -> str:
+        """The node's; its id where none is known."""
+        node = self.get(Node, node_id)
+        return (node.description.hostname if node is not None else "") or node_id
 
     def service_named(self, name: str) -> Service | None:
         return self.by_name(Service, name)
@@ -245,56 +220,49 @@ class View:
     def by_name(self, kind: type[ObjectT], name: str) -> ObjectT | None:
         """The named service, network, volume, secret or config."""
         id = self._tables.names.get((_KIND_NAMES[kind], name))
-        return cast("ObjectT | None", self._get(_KIND_NAMES[kind], id)) if id else None
-
-    def _tasks_of(self, index: Index, key: str) -> list[Task]:
-        table = cast("Mapping[str, Task]", self._tables.objects["task"])
-        return [table[id] for id in index.get(key)]
+        return self.get(kind, id) if id else None
 
     def tasks_of_service(self, service_id: str) -> list[Task]:
-        return self._tasks_of(self._tables.tasks_by_service, service_id)
+        return self._tables.tasks_by_service.get(service_id)
 
     def tasks_of_node(self, node_id: str) -> list[Task]:
-        return self._tasks_of(self._tables.tasks_by_node, node_id)
+        return self._tables.tasks_by_node.get(node_id)
 
     def tasks_of_slot(self, task: Task) -> list[Task]:
         """All tasks, live and ended, of the same slot (see `slot_key`)."""
-        return self._tasks_of(self._tables.tasks_by_slot, slot_key(task))
+        return self._tables.tasks_by_slot.get(slot_key(task))
 
     def tasks_in_slot(self, key: str) -> list[Task]:
         """All tasks, live and ended, of the slot with this `slot_key`."""
-        return self._tasks_of(self._tables.tasks_by_slot, key)
+        return self._tables.tasks_by_slot.get(key)
 
-    def tasks_with_config(self, config_id: str) -> list[Task]:
+    def tasks_with_file(self, id: str) -> list[Task]:
         """Tasks made from a spec that has the config or secret of this id."""
-        return self._tasks_of(self._tables.tasks_by_config, config_id)
+        return self._tables.tasks_by_file.get(id)
 
     def tasks_of_network(self, network_id: str) -> list[Task]:
-        return self._tasks_of(self._tables.tasks_by_network, network_id)
-
-    def _services_of(self, index: Index, key: str) -> list[Service]:
-        table = cast("Mapping[str, Service]", self._tables.objects["service"])
-        return [table[id] for id in index.get(key)]
+        return self._tables.tasks_by_network.get(network_id)
 
     def services_on_network(self, network_id: str) -> list[Service]:
-        return self._services_of(self._tables.services_by_network, network_id)
+        return self._tables.services_by_network.get(network_id)
 
     def services_with_secret(self, secret_id: str) -> list[Service]:
-        return self._services_of(self._tables.services_by_secret, secret_id)
+        return self._tables.services_by_secret.get(secret_id)
 
     def services_with_config(self, config_id: str) -> list[Service]:
-        return self._services_of(self._tables.services_by_config, config_id)
+        return self._tables.services_by_config.get(config_id)
 
     def services_with_volume(self, name: str) -> list[Service]:
         """Services that mount the volume called `name`, or volumes of their slots that are called after it."""
-        return self._services_of(self._tables.services_by_volume, name)
+        return self._tables.services_by_volume.get(name)
 
     def services_depending_on(self, name: str) -> list[Service]:
         """Services whose depends_on names the service called `name`."""
-        return self._services_of(self._tables.services_by_dependency, name)
+        return self._tables.services_by_dependency.get(name)
 
 
 _KIND_NAMES: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
+_UNRECORDED = Cluster(id="")
 
 
 @dataclass(slots=True)
@@ -326,9 +294,6 @@ class Reconciler(Protocol):
     """A pure decision: what is, what time it is, what to change. Keeps no state between calls except
     caches that can be rebuilt from the view at any moment."""
 
-    @property
-    def name(self) -> str: ...
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         """What `change` makes stale. Called for each change, by whomever, this reconciler's own included."""
         ...
@@ -350,14 +315,14 @@ class State:
     """
 
     def __init__(self, ids: IdSource) -> None:
-        self._tables = Tables()
-        self._undo: dict[tuple[Kind, str], Object | None] = {}
-        self.view = View(self._tables, ids)
-        self.revision = 0
+        self._ids = ids
+        self.load((), 0)
 
     def load(self, objects: Iterable[Object], revision: int) -> None:
         """Start from a listing, dropping what was there."""
-        self.__init__(self.view._ids)  # pyright: ignore[reportPrivateUsage] - its own view
+        self._tables = Tables()
+        self._undo: dict[tuple[Kind, str], Object | None] = {}
+        self.view = View(self._tables, self._ids)
         for obj in objects:
             self._tables.replace(kind_of(obj), obj.id, obj)
         self.revision = revision
@@ -393,9 +358,3 @@ class State:
         for (kind, id), before in reversed(self._undo.items()):
             self._tables.replace(kind, id, before)
         self._undo.clear()
-
-    def apply(self, kind: Kind, id: str, after: Object | None, revision: int) -> Changed | None:
-        """Take over a change committed elsewhere (a follower's watch). Nothing may be staged."""
-        assert not self._undo
-        self.revision = max(self.revision, revision)
-        return self._tables.replace(kind, id, after)

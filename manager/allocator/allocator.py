@@ -43,7 +43,7 @@ from pyswarm.objects import (
     TaskState,
     VirtualIP,
 )
-from pyswarm.specs import ClusterSpec, EndpointSpec, NetworkAttachmentSpec, PortConfig, ServiceSpec
+from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, ServiceSpec
 from pyswarm.tasks import live, lost
 
 PENDING_MESSAGE = "pending task scheduling"
@@ -98,8 +98,6 @@ class _Round:
 class Allocator:
     """The allocator as a Reconciler. `exclude` are subnets never to choose: the machines' own networks."""
 
-    name = "allocator"
-
     def __init__(self, exclude: Sequence[str] = ()) -> None:
         self._exclude = tuple(exclude)
         self.ledger = Ledger()
@@ -127,12 +125,12 @@ class Allocator:
         return ()
 
     def _keys_of_task(self, change: Changed, view: View) -> list[Key]:
-        before, after = change.before, change.after
+        before, after = change.of(Task)
         keys: list[Key] = []
-        if isinstance(after, Task) and is_new(after) and not (isinstance(before, Task) and is_new(before)):
+        if after is not None and is_new(after) and not (before is not None and is_new(before)):
             keys.append(("service", after.service_id))
-        if isinstance(before, Task) and before.networks and holds_addresses(before):
-            gone = not (isinstance(after, Task) and holds_addresses(after))
+        if before is not None and before.networks and holds_addresses(before):
+            gone = not (after is not None and holds_addresses(after))
             keys.extend(self._freed(view, (a.network_id for a in before.networks)) if gone else ())
         return keys
 
@@ -147,13 +145,13 @@ class Allocator:
         return keys
 
     def _keys_of_service(self, change: Changed, view: View) -> list[Key]:
-        before, after = change.before, change.after
+        before, after = change.of(Service)
         keys: list[Key] = []
-        if isinstance(after, Service) and not _same_wishes(before, after):
+        if after is not None and not _same_wishes(before, after):
             keys.append(("service", after.id))
         if after is None:
             self._blocked.pop(change.obj.id, None)
-        if isinstance(before, Service):
+        if before is not None:
             kept = claims_of(after)
             had = claims_of(before)
             if any(port not in kept.ports for port in had.ports):
@@ -164,16 +162,15 @@ class Allocator:
         return keys
 
     def _keys_of_network(self, change: Changed, view: View) -> list[Key]:
-        before, after = change.before, change.after
-        if isinstance(after, Network):
-            same = isinstance(before, Network) and (
+        before, after = change.of(Network)
+        if after is not None:
+            same = before is not None and (
                 before.spec == after.spec
                 and before.pools == after.pools
                 and before.pending_delete == after.pending_delete
             )
             return [] if same else [("network", after.id)]
-        keys: list[Key] = [("network", n.id) for n in view.networks() if _unallocated(n)]
-        return keys
+        return [("network", n.id) for n in view.networks() if _unallocated(n)]
 
     def everything(self, view: View) -> Iterable[Key]:
         self.ledger.rebuild(view)
@@ -218,7 +215,7 @@ class Allocator:
                 [work.networks.get(other.id, other) for other in work.view.networks()],
                 network,
                 cluster.id if cluster is not None else "",
-                cluster.spec if cluster is not None else ClusterSpec(),
+                work.view.settings,
                 connected_subnets(work.view),
             )
         vni = network.vni or self._subnets.vni(self.ledger.vnis)
@@ -518,10 +515,10 @@ def _no_networks(spec: ServiceSpec) -> bool:
     return spec.task.container.network_mode in ("host", "none")
 
 
-def _same_wishes(before: object, after: Service) -> bool:
+def _same_wishes(before: Service | None, after: Service) -> bool:
     """Whether nothing that the allocator reads of a service changed."""
     return (
-        isinstance(before, Service)
+        before is not None
         and before.spec.endpoint == after.spec.endpoint
         and before.spec.task.networks == after.spec.task.networks
         and before.spec.task.container.network_mode == after.spec.task.container.network_mode

@@ -330,12 +330,12 @@ NODE_PORTS = frozenset((22, *range(2375, 2381)))
 
 def _own_ports(view: View) -> frozenset[int]:
     """Ports at which the nodes themselves are reached."""
-    said = [view.cluster.spec.ui_addr] if view.cluster is not None else []
+    said = [view.settings.ui_addr]
     for node in view.nodes():
         if node.manager_status is not None:
             said += [node.manager_status.addr, node.manager_status.api]
     found = (address.rpartition(":")[2] for address in said)
-    tunnel = view.cluster.spec.data_path_port if view.cluster is not None else 0
+    tunnel = view.settings.data_path_port
     return (
         NODE_PORTS
         | ({tunnel, tunnel + 1} if tunnel else set[int]())

@@ -14,7 +14,7 @@ from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
 from pyswarm.node_commands import Answer, InspectImage, NodeRequest, ResolveImage
-from pyswarm.objects import Node, NodeState, Service, TaskState
+from pyswarm.objects import Node, Service, TaskState
 from pyswarm.rpc import Peer
 from pyswarm.specs import ServiceSpec
 
@@ -173,7 +173,7 @@ def _services(view: View, specs: Sequence[ServiceSpec]) -> Mapping[str, Service]
 
 
 def _ready(view: View) -> list[str]:
-    return sorted(node.id for node in view.nodes() if node.status.state == NodeState.READY)
+    return sorted(node.id for node in view.nodes() if view.is_ready(node.id))
 
 
 def _places(view: View, spec: ServiceSpec) -> list[str]:

@@ -14,7 +14,7 @@ from manager.scheduler.homes import held_up, leaving, roams, spread_out, writers
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.hindrances import way_out
-from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Volume, VolumeMove
+from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
 
 
@@ -40,9 +40,8 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
         raise Conflict(
             f"volume {name} has no home that it could leave: each node has its own, or nobody has used it"
         )
-    home = tx.view.get(Node, volume.node_id)
-    if home is None or home.status.state != NodeState.READY:
-        host = home.description.hostname if home is not None else volume.node_id
+    if not tx.view.is_ready(volume.node_id):
+        host = tx.view.hostname(volume.node_id)
         raise Conflict(f"volume {name} cannot be copied: node {host}, which has its data, does not answer")
     if reason := node_reason((), to):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: it is {reason}")
@@ -62,8 +61,7 @@ def ask_for_backup(tx: Transaction, volume: Volume) -> Volume:
     """Have the volume backed up now. Raises Conflict when nobody said where to, or its home does not answer."""
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(volume.spec.name))
-    home = tx.view.get(Node, volume.node_id)
-    if home is None or home.status.state != NodeState.READY:
+    if not tx.view.is_ready(volume.node_id):
         raise Conflict(f"volume {volume.spec.name} cannot be backed up: no node that answers has its data")
     asked = replace(volume, backups=replace(volume.backups, asked=tx.now))
     tx.put(asked)
@@ -83,8 +81,7 @@ def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) ->
     to = tx.view.get(Node, wanted) or next(iter(fitting), None)
     if to is None:
         raise Conflict(f"volume {name} cannot be restored: no node takes its services; name one with --node")
-    home = tx.view.get(Node, volume.node_id)
-    in_use = home is not None and home.status.state == NodeState.READY and users(tx.view, name, home.id)
+    in_use = tx.view.is_ready(volume.node_id) and users(tx.view, name, volume.node_id)
     refused = f"volume {name} cannot be restored on node {to.description.hostname}"
     if reason := node_reason((), to):
         raise Conflict(f"{refused}: it is {reason}; name another one with --node")

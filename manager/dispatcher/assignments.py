@@ -260,8 +260,7 @@ class Tracker:
             self._all_nodes = self._all_nodes or isinstance(obj, Volume) or not _same_selector(change)
 
     def _task_changed(self, change: Changed) -> None:
-        before, after = change.before, change.after
-        tasks = [task for task in (before, after) if isinstance(task, Task)]
+        tasks = [task for task in change.of(Task) if task is not None]
         if len(tasks) < 2 or not _same_for_node(*tasks):
             self._nodes.update((task.node_id, None) for task in tasks if task.node_id)
         for task in tasks:
@@ -274,24 +273,24 @@ class Tracker:
             self._services.setdefault(task.service_id, {})[task.id] = None
 
     def _service_changed(self, change: Changed) -> None:
-        before, after = change.before, change.after
+        before, after = change.of(Service)
         self._services.setdefault(change.obj.id, {})
-        if isinstance(before, Service) and isinstance(after, Service):
+        if before is not None and after is not None:
             same_networks = before.spec.task.networks == after.spec.task.networks
             if before.endpoint == after.endpoint and same_networks:
                 return
         for service in (before, after):
-            if isinstance(service, Service):
+            if service is not None:
                 self._networks.update((wish.target, None) for wish in service.spec.task.networks)
                 vips = service.endpoint.virtual_ips if service.endpoint is not None else ()
                 self._networks.update((vip.network_id, None) for vip in vips)
 
     def _node_changed(self, change: Changed) -> None:
-        before, after = change.before, change.after
+        before, after = change.of(Node)
         self._nodes[change.obj.id] = None
         moved = (
-            not isinstance(before, Node)
-            or not isinstance(after, Node)
+            before is None
+            or after is None
             or before.data_path_addr != after.data_path_addr
             or before.description.hostname != after.description.hostname
             or before.description.wireguard_key != after.description.wireguard_key

@@ -83,7 +83,7 @@ def check(view: View, node_id: str) -> None:
     """Raises PermissionDenied when containers on the node may not have the socket, or none does."""
     node = view.get(Node, node_id)
     if node is None or not docker_socket.shared_with(node):
-        name = node.description.hostname if node is not None else node_id
+        name = view.hostname(node_id)
         raise PermissionDenied(
             f"containers on node {name} may not use the managers' socket: `pyswarm node update --label-add "
             f"{docker_socket.NODE_LABEL}=true {name}` lets them, and with it whoever is root there"

@@ -39,11 +39,11 @@ class ConnectionDraining:
         that may have a table and are not connected: nobody knows when they will have it right."""
         leaving: list[Task] = []
         for changed in changes:
-            if isinstance(changed.before, Task):
-                if isinstance(changed.after, Task) and _leaves(changed.before, changed.after):
-                    leaving.append(changed.after)
-                elif not isinstance(changed.after, Task) or changed.after.status.state > TaskState.RUNNING:
-                    self._draining.pop(changed.before.id, None)
+            before, after = changed.of(Task)
+            if before is not None and after is not None and _leaves(before, after):
+                leaving.append(after)
+            elif before is not None and (after is None or after.status.state > TaskState.RUNNING):
+                self._draining.pop(before.id, None)
         if not leaving:
             return deltas
         self._number += 1

@@ -16,7 +16,7 @@ from manager.state import View
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.node_commands import CopyImage
-from pyswarm.objects import Node, NodeState, Task, TaskState
+from pyswarm.objects import Task, TaskState
 
 RELAYS = 8
 """Copies that pass through this manager at a time; more wait for their turn."""
@@ -85,7 +85,7 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
         key=lambda node: (node.manager_status is None or not node.manager_status.leader, node.id),
     )
     order = [*(node.id for node in managers[:1]), *sorted(users), *(node.id for node in managers[1:])]
-    able = [id for id in dict.fromkeys(order) if id != node_id and _answers(view, id)]
+    able = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]
     return able[:MOST_ASKED]
 
 
@@ -99,8 +99,3 @@ def images_of(task: Task) -> list[str]:
     """The images that a task needs: its own, and those that it mounts."""
     container = task.spec.container
     return [container.image, *(mount.source for mount in container.mounts if mount.type == "image")]
-
-
-def _answers(view: View, node_id: str) -> bool:
-    node = view.get(Node, node_id)
-    return node is not None and node.status.state == NodeState.READY

@@ -146,9 +146,7 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
 
 def serves_ingress(view: View, node: Node | None) -> bool:
     """Whether the node answers on ingress ports."""
-    cluster = view.cluster
-    selector = cluster.spec.ingress_node_selector if cluster is not None else ()
-    return node is not None and node_matches(selector, node)
+    return node is not None and node_matches(view.settings.ingress_node_selector, node)
 
 
 def ingress_network(view: View) -> Network | None:

@@ -165,8 +165,7 @@ class Dispatcher:
 
     def _spec(self) -> ClusterSpec:
         """The cluster's settings; a change that is about to be committed may show already."""
-        cluster = self._controller.state.view.cluster
-        return cluster.spec if cluster is not None else ClusterSpec()
+        return self._controller.state.view.settings
 
     async def session(self, request: SessionRequest, peer: Peer) -> AsyncIterator[SessionMessage]:
         """Register the node; yields the session, then every change of the node or the managers. Raises Invalid for

@@ -86,8 +86,6 @@ class Autoscaler:
     `use` maps a task's id to its use; whoever made the mapping keeps it up to date between the rounds.
     """
 
-    name = "autoscale"
-
     def __init__(self, use: Mapping[str, TaskUse]) -> None:
         self._use = use
 

@@ -17,8 +17,6 @@ from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 class VersionCollector:
     """Removes versions of a stack's secrets and configs that a newer one has replaced."""
 
-    name = "configs"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after, obj = change.before, change.after, change.obj
         if isinstance(obj, (Secret, Config)):
@@ -94,4 +92,4 @@ def in_use(view: View, obj: Secret | Config) -> bool:
     users = view.services_with_secret if isinstance(obj, Secret) else view.services_with_config
     if users(obj.id) or any(key in _of_spec(s.previous_spec) for s in view.services()):
         return True
-    return any(alive(task.status.state) for task in view.tasks_with_config(obj.id))
+    return any(alive(task.status.state) for task in view.tasks_with_file(obj.id))

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from manager.orchestrator.drain import moved_first
 from manager.orchestrator.moves import taken_along
-from manager.orchestrator.services import same_for_placement
+from manager.scheduler.filters import same_for_placement
 from manager.scheduler.homes import Homes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.constraints import node_matches
@@ -29,15 +29,11 @@ ORPHAN_AFTER = 86_400.0
 class ConstraintEnforcer:
     """Takes tasks off nodes that they may not be on."""
 
-    name = "constraints"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
         obj = change.obj
         if isinstance(obj, Node):
-            if isinstance(before, Node) and isinstance(after, Node) and same_for_placement(before, after):
-                return ()
-            return (("node", obj.id),)
+            return () if same_for_placement(change) else (("node", obj.id),)
         if isinstance(before, Service) and isinstance(after, Service) and _ruled_anew(before, after):
             return [
                 ("node", id)

@@ -40,15 +40,13 @@ class Due:
 class VolumeFailover:
     """Lets services go on from copies."""
 
-    name = "failover"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
         if isinstance(obj, Node):
-            before, after = change.before, change.after
+            before, after = change.of(Node)
             same = (
-                isinstance(before, Node)
-                and isinstance(after, Node)
+                before is not None
+                and after is not None
                 and before.status.state == after.status.state
                 and before.spec.availability == after.spec.availability
             )
@@ -159,8 +157,7 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Volume], float]:
     soonest = float("inf")
     for volume in view.volumes():
         backup, done = volume.spec.backup, volume.backups
-        home = view.get(Node, volume.node_id) if backup is not None else None
-        if backup is None or home is None or home.status.state != NodeState.READY or volume.move is not None:
+        if backup is None or not view.is_ready(volume.node_id) or volume.move is not None:
             continue
         every = min(backup.every, RETRY_BACKUP) if done.trouble else backup.every
         when = done.tried + every if backup.every else float("inf")

@@ -22,8 +22,6 @@ from pyswarm.tasks import is_job
 class CronOrchestrator:
     """Begins the iterations of cron jobs. Keys: `("service", id)`."""
 
-    name = "cron"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
         if isinstance(obj, Service):

@@ -45,8 +45,6 @@ AWAY = 60.0
 class VolumeMoves:
     """Carries moves from phase to phase."""
 
-    name = "moves"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
         if isinstance(obj, Volume):
@@ -157,13 +155,9 @@ def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
 def _final(view: View, volume: Volume) -> bool:
     """Whether the same would fail again: a drained node's volumes may go to another one than that which is away."""
     assert volume.move is not None, "it moves"
-    home, to = view.get(Node, volume.node_id), view.get(Node, volume.move.to)
+    home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
-    return (
-        bool(volume.move.error or volume.move.snapshot)
-        or not drained
-        or (to is not None and to.status.state == NodeState.READY)
-    )
+    return bool(volume.move.error or volume.move.snapshot) or not drained or view.is_ready(volume.move.to)
 
 
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
@@ -180,8 +174,7 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
 
 def _in_use(view: View, volume: Volume) -> bool:
     """Whether a task may still write to the volume. A backup need not wait for a home that is lost."""
-    home = view.get(Node, volume.node_id)
-    lost = home is None or home.status.state != NodeState.READY
+    lost = not view.is_ready(volume.node_id)
     restored = volume.move is not None and volume.move.snapshot
     return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
 

@@ -18,15 +18,12 @@ from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
 from pyswarm.tasks import age_order, ended_at, lost, slot_key, wanted
 
-DEFAULT_HISTORY = 5
 LINGER = 10.0
 """Seconds that a container made by hand is there after its end, so that whoever waits for it learns how it ended."""
 
 
 class TaskReaper:
     """Deletes what nobody needs to see any more."""
-
-    name = "reaper"
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -90,10 +87,10 @@ def _removed_on(view: View, node: Node) -> list[Key]:
 
 
 def _limit_changed(change: Changed) -> bool:
-    before, after = change.before, change.after
+    before, after = change.of(Cluster)
     return (
-        isinstance(before, Cluster)
-        and isinstance(after, Cluster)
+        before is not None
+        and after is not None
         and before.spec.task_history_limit != after.spec.task_history_limit
     )
 
@@ -146,7 +143,7 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
         elif not alive(task.status.state) and not _proves_completion(task, tasks):
             history.append(task)
     newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
-    limit = view.cluster.spec.task_history_limit if view.cluster is not None else DEFAULT_HISTORY
+    limit = view.settings.task_history_limit
     if limit == 0 and newest is not None and newest.layer:
         limit = 1  # its node keeps the files of a container for as long as it knows of a run
     if limit < 0:

@@ -16,9 +16,8 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from manager.orchestrator.moves import begun, refuges, taken_by
-from manager.orchestrator.services import same_for_placement
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
-from manager.scheduler.filters import reason_against, request_of
+from manager.scheduler.filters import reason_against, request_of, same_for_placement
 from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
@@ -38,14 +37,10 @@ PATIENCE = 300.0
 class Rebalancer:
     """Moves tasks where they would be placed today."""
 
-    name = "rebalance"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after, obj = change.before, change.after, change.obj
         if isinstance(obj, Node):
-            if isinstance(before, Node) and isinstance(after, Node) and same_for_placement(before, after):
-                return ()
-            return (KEY,) if _any_gentle(view) else ()
+            return (KEY,) if not same_for_placement(change) and _any_gentle(view) else ()
         if isinstance(obj, Service):
             changed = not (isinstance(before, Service) and isinstance(after, Service)) or (
                 before.spec != after.spec or before.update_status != after.update_status
@@ -85,9 +80,8 @@ class Rebalancer:
 
 def gentle(view: View, service: Service) -> bool:
     """Whether the service's healthy tasks may be moved."""
-    default = view.cluster.spec.rebalance if view.cluster is not None else "off"
     return (
-        (service.spec.rebalance or default) == "gentle"
+        (service.spec.rebalance or view.settings.rebalance) == "gentle"
         and service.spec.mode.kind == "replicated"
         and not service.pending_delete
         and service.spec.task.placement.strategy in ("", "spread")

@@ -27,17 +27,12 @@ _KEY: Key = ("cluster", "")
 class RootRotation:
     """Carries a rotation through; without one, sees to it that all certificates are the present root's."""
 
-    name = "rotation"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
-        before, after = change.before, change.after
-        if isinstance(change.obj, Cluster):
-            was = before.root_ca if isinstance(before, Cluster) else None
-            now = after.root_ca if isinstance(after, Cluster) else None
-            return () if was == now else (_KEY,)
-        if isinstance(change.obj, Node):
-            return () if _seen(before) == _seen(after) else (_KEY,)
-        return ()
+        was, now = change.of(Cluster)
+        if (was and was.root_ca) != (now and now.root_ca):
+            return (_KEY,)
+        before, after = change.of(Node)
+        return () if (before and _seen(before)) == (after and _seen(after)) else (_KEY,)
 
     def everything(self, view: View) -> Iterable[Key]:
         return (_KEY,)
@@ -45,7 +40,7 @@ class RootRotation:
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
         cluster = view.cluster
-        if not keys or cluster is None or not cluster.root_ca.cert.startswith("-----BEGIN"):
+        if cluster is None or not cluster.root_ca.cert.startswith("-----BEGIN"):
             return plan
         root = signer_of(cluster.root_ca).cert
         wanted = pki.key_id(root)
@@ -78,9 +73,7 @@ def _up(node: Node) -> bool:
     return node.status.state == NodeState.READY
 
 
-def _seen(obj: object) -> object:
+def _seen(node: Node) -> object:
     """What of a node matters here."""
-    if not isinstance(obj, Node):
-        return None
-    said = obj.description
-    return said.certificate_issuer, said.root_ca, said.store_roots, obj.certificate_wanted, obj.status.state
+    said = node.description
+    return said.certificate_issuer, said.root_ca, said.store_roots, node.certificate_wanted, node.status.state

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 from manager.orchestrator import global_, jobs, replicated
 from manager.orchestrator.slots import ServiceContext, Slot, group, settle
 from manager.orchestrator.tasks import node_lost
+from manager.scheduler.filters import same_for_placement
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.tasks import (
@@ -28,16 +29,14 @@ from pyswarm.tasks import (
 class ServiceOrchestrator:
     """Replicated and global services and jobs, their restarts, updates and dependencies."""
 
-    name = "services"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
         if isinstance(obj, Task):
-            return _keys_of_task(change, view)
+            return _keys_of_task(change, view, obj)
         if isinstance(obj, Service):
-            return _keys_of_service(change, view)
+            return _keys_of_service(change, view, obj)
         if isinstance(obj, Node):
-            return _keys_of_node(change, view)
+            return _keys_of_node(change, view, obj)
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -98,12 +97,8 @@ def _reconcile_slot(view: View, service_id: str, key: str, plan: Plan, now: floa
 # ------------------------------------------------------------------------------------------ what is stale
 
 
-def _keys_of_service(change: Changed, view: View) -> list[Key]:
-    before, after = change.before, change.after
-    assert before is None or isinstance(before, Service)
-    assert after is None or isinstance(after, Service)
-    service = change.obj
-    assert isinstance(service, Service)
+def _keys_of_service(change: Changed, view: View, service: Service) -> list[Key]:
+    before, after = change.of(Service)
     if before is not None and after is not None and _decided_alike(before, after):
         return []
     keys: list[Key] = [] if after is None else [("service", service.id)]
@@ -124,19 +119,17 @@ def _dependents(view: View, name: str) -> list[Key]:
     return [("service", service.id) for service in view.services_depending_on(name)]
 
 
-def _keys_of_task(change: Changed, view: View) -> list[Key]:
-    before, after = change.before, change.after
-    assert before is None or isinstance(before, Task)
-    assert after is None or isinstance(after, Task)
-    task = change.obj
-    assert isinstance(task, Task)
+def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
+    before, after = change.of(Task)
     service = view.get(Service, task.service_id)
     if service is None or service.pending_delete:
         return []
     if before is not None and after is not None and not _moved(before, after):
         return [("service", service.id)] if updating(service) and _no_place(before, after) else []
     keys = _dependents(view, service.spec.name)
-    if updating(service) or held_up(service) or is_job(service) or _left_a_hole(change, view):
+    # A task that nobody had told to go is gone, and its slot is empty.
+    hole = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)
+    if updating(service) or held_up(service) or is_job(service) or hole:
         keys.append(("service", service.id))
     elif before is not None:
         keys.append(("slot", slot_key(task)))
@@ -157,24 +150,8 @@ def _no_place(before: Task, after: Task) -> bool:
     return fits_nowhere(after) and not fits_nowhere(before)
 
 
-def _left_a_hole(change: Changed, view: View) -> bool:
-    """Whether a task that nobody had told to go is gone, and its slot is empty."""
-    task = change.before
-    return (
-        change.after is None
-        and isinstance(task, Task)
-        and task.desired_state != TaskState.REMOVE
-        and not view.tasks_of_slot(task)
-    )
-
-
-def _keys_of_node(change: Changed, view: View) -> list[Key]:
-    before, after = change.before, change.after
-    assert before is None or isinstance(before, Node)
-    assert after is None or isinstance(after, Node)
-    node = change.obj
-    assert isinstance(node, Node)
-    if before is not None and after is not None and same_for_placement(before, after):
+def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
+    if same_for_placement(change):
         return []
     keys: list[Key] = []
     for service in view.services():
@@ -195,14 +172,3 @@ def _no_longer_waited_for(view: View, node: Node) -> list[Key]:
         for task in view.tasks_of_node(node.id)
         if task.service_id and not wanted(task) and holds_resources(task)
     ]
-
-
-def same_for_placement(before: Node, after: Node) -> bool:
-    """Whether nothing changed that decides if a task may be on the node."""
-    return (
-        before.spec == after.spec
-        and before.status.state == after.status.state
-        and before.status.addr == after.status.addr
-        and before.role == after.role
-        and (before.description is after.description or before.description == after.description)
-    )

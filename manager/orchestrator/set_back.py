@@ -14,10 +14,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
-from itertools import chain
 
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, Object, Service, Task, Volume
+from pyswarm.objects import Cluster, Node, Object, Service, Task, Volume
 
 SETTLED = 600.0
 """Seconds after which a clock is taken to be right."""
@@ -28,8 +27,6 @@ _Move = Callable[[float], float]
 class SetBack:
     """Keeps the store's times from lying ahead."""
 
-    name = "clock"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         return ()
 
@@ -38,9 +35,8 @@ class SetBack:
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
         plan = Plan()
-        kinds = (view.nodes(), view.services(), view.tasks(), view.networks(), view.volumes())
-        ahead = [obj for obj in chain(*kinds, view.secrets(), view.configs()) if obj.meta.updated_at > now]
-        if keys and ahead:
+        ahead = [obj for obj in view.objects() if obj.meta.updated_at > now and not isinstance(obj, Cluster)]
+        if ahead:
             too_far = max(obj.meta.updated_at for obj in ahead) - now
             for obj in ahead:
                 plan.put(moved(obj, lambda time: time - too_far if time > now else time))

@@ -59,7 +59,5 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
 
 
 def _with_log_driver(view: View, spec: TaskSpec) -> TaskSpec:
-    cluster = view.cluster
-    if spec.log_driver is not None or cluster is None or cluster.spec.default_log_driver is None:
-        return spec
-    return replace(spec, log_driver=cluster.spec.default_log_driver)
+    default = view.settings.default_log_driver
+    return replace(spec, log_driver=default) if spec.log_driver is None and default is not None else spec

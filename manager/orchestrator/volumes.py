@@ -20,8 +20,6 @@ from pyswarm.tasks import age_order, ended_at, live, slot_key
 class HomeFinder:
     """Writes down where volumes are."""
 
-    name = "volumes"
-
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
         if isinstance(after, Service) and (not isinstance(before, Service) or before.spec != after.spec):

@@ -14,7 +14,7 @@ from itertools import islice
 
 from manager.scheduler.homes import Homes, one_at_a_time
 from manager.scheduler.usage import HostPort, Load, host_ports, volumes_of
-from manager.state import View
+from manager.state import Changed, View
 from pyswarm import docker_socket
 from pyswarm.constraints import Constraint, normal_architecture, parse_all, unmatched
 from pyswarm.devices import is_name, kind_of, serves
@@ -291,6 +291,20 @@ STATIC: tuple[Callable[[Static, Node], str], ...] = (
     devices,
     socket,
 )
+
+
+def same_for_placement(change: Changed) -> bool:
+    """Whether a node stays as it was in all that decides if a task may be on it."""
+    before, after = change.of(Node)
+    return (
+        before is not None
+        and after is not None
+        and before.spec == after.spec
+        and before.status.state == after.status.state
+        and before.status.addr == after.status.addr
+        and before.role == after.role
+        and (before.description is after.description or before.description == after.description)
+    )
 
 
 def static_reason(static: Static, node: Node) -> str:

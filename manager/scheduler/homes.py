@@ -20,7 +20,7 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.labels import ANONYMOUS
-from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume, volume_name
+from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, volume_name
 from pyswarm.specs import Driver, Mount, VolumeSpec
 
 
@@ -107,13 +107,8 @@ def held_up(view: View, volume: str, node_id: str, reason: str) -> str:
         doing = "comes from its backup" if restored else "is on its way to another node"
         return f"waiting for the volume {volume}, which {doing}"
     copies = sorted(record.copies if record is not None else (), key=lambda copy: -copy.at)
-    there = f"; copy on {_host(view, copies[0].node_id)}" if copies else ""
-    return f"waiting for node {_host(view, node_id)}, which holds the volume {volume}: {reason}{there}"
-
-
-def _host(view: View, node_id: str) -> str:
-    node = view.get(Node, node_id)
-    return (node.description.hostname if node is not None else "") or node_id
+    there = f"; copy on {view.hostname(copies[0].node_id)}" if copies else ""
+    return f"waiting for node {view.hostname(node_id)}, which holds the volume {volume}: {reason}{there}"
 
 
 def writers(view: View, name: str) -> Sequence[Service]:

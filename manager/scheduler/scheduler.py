@@ -19,6 +19,7 @@ from manager.scheduler.filters import (
     explain,
     reason_against,
     request_of,
+    same_for_placement,
     static_reason,
 )
 from manager.scheduler.homes import Homes, held_up
@@ -44,8 +45,6 @@ _MAX_STATICS = 256
 class Scheduler:
     """The scheduler as a Reconciler. Its caches follow the view (see `Usage`)."""
 
-    name = "scheduler"
-
     def __init__(self) -> None:
         self.usage = Usage()
         self._view: View | None = None
@@ -66,10 +65,8 @@ class Scheduler:
         return ()
 
     def _keys_of_task(self, change: Changed) -> list[Key]:
-        before, after = change.before, change.after
-        assert before is None or isinstance(before, Task)
-        assert after is None or isinstance(after, Task)
-        self.usage.note((after or before).id)  # pyright: ignore[reportOptionalMemberAccess]
+        before, after = change.of(Task)
+        self.usage.note(change.obj.id)
         keys: list[Key] = []
         if after is not None and is_waiting(after) and not _same_but_status(before, after):
             keys.append(("service", after.service_id))
@@ -80,11 +77,8 @@ class Scheduler:
         return keys
 
     def _keys_of_node(self, change: Changed, obj: Node) -> list[Key]:
-        before, after = change.before, change.after
-        assert before is None or isinstance(before, Node)
-        assert after is None or isinstance(after, Node)
-        self.usage.note_node(obj.id, after is not None)
-        if _same_for_placing(before, after):
+        self.usage.note_node(obj.id, change.after is not None)
+        if same_for_placement(change):
             return []
         self._statics.clear()
         return [("node", obj.id)]
@@ -307,15 +301,3 @@ def _holds(task: Task | None) -> int:
 def _same_but_status(before: Task | None, after: Task) -> bool:
     """Whether only the reason for waiting changed: the scheduler's own answer."""
     return before is not None and is_waiting(before) and before.node_id == after.node_id
-
-
-def _same_for_placing(before: Node | None, after: Node | None) -> bool:
-    if before is None or after is None:
-        return before is after
-    return (
-        before.spec == after.spec
-        and before.description == after.description
-        and before.status.state == after.status.state
-        and before.status.addr == after.status.addr
-        and before.role == after.role
-    )

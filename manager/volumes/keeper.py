@@ -135,7 +135,7 @@ def _with_names(view: View, error: PyswarmError) -> str:
     """What is wrong, with nodes by their names."""
     text = str(error) or type(error).__name__
     for node in view.nodes():
-        text = text.replace(node.id, node.description.hostname or node.id)
+        text = text.replace(node.id, view.hostname(node.id))
     return text
 
 

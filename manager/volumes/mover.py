@@ -48,15 +48,13 @@ class VolumeMover(VolumeWork):
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
         for change in changes:
-            before, after = change.before, change.after
+            before, after = change.of(Volume)
             if isinstance(change.obj, Volume):
                 self._news.set()
-            if isinstance(before, Volume) and before.move is not None:
-                now = after if isinstance(after, Volume) else None
-                if now is None or now.move is None:
-                    if before.move.phase == "copying" and (work := self._working.get(before.id)) is not None:
-                        work.cancel()
-                    self._clear(before, before.move.to, arrived=now is not None and _arrived(before, now))
+            if before is not None and before.move is not None and (after is None or after.move is None):
+                if before.move.phase == "copying" and (work := self._working.get(before.id)) is not None:
+                    work.cancel()
+                self._clear(before, before.move.to, arrived=after is not None and _arrived(before, after))
 
     def _clear(self, volume: Volume, to: str, *, arrived: bool) -> None:
         """Remove what its former home has of a volume that has moved, unless it is to be a copy, and what has come of
@@ -159,6 +157,5 @@ def _arrived(before: Volume, after: Volume) -> bool:
     return (
         before.move is not None
         and not before.move.snapshot  # the former home's data are none of it
-        and after.move is None
         and after.node_id == before.move.to != before.node_id
     )

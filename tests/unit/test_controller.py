@@ -113,8 +113,6 @@ def bump(id: str, version: int = 0) -> Mutation:
 class Twin:
     """For each service a task of the same id: something for a reconciler to do."""
 
-    name = "twin"
-
     def __init__(self) -> None:
         self.fail = False
         self.restless = 0
@@ -243,8 +241,6 @@ async def test_after_a_commit_of_unknown_outcome_the_state_is_read_again(happene
 
 class Late:
     """Makes a task of its own accord, a moment after it was asked for the first time."""
-
-    name = "late"
 
     def __init__(self) -> None:
         self.asked = False
