@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from manager.allocator import check_ports
 from manager.control import query
@@ -33,16 +32,10 @@ from pyswarm.specs import (
     NetworkAttachmentSpec,
     ServiceSpec,
 )
-from pyswarm.tasks import holds_resources, lost
+from pyswarm.tasks import JOB_KINDS, holds_resources, lost
 
 DEFAULT_NETWORK = "bridge"
 """What services that name no network are on, so that they reach the outside as with docker."""
-
-FileT = TypeVar("FileT", Secret, Config)
-
-
-def is_job(spec: ServiceSpec) -> bool:
-    return spec.mode.kind.endswith("-job")
 
 
 # ---------------------------------------------------------------------------------------------- services
@@ -111,7 +104,7 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     """Without the look at the ports, which waits until all services of a request show theirs."""
     validate.service(spec)
     check_free(tx.view, Service, spec.name)
-    job = JobStatus(iteration=0, last_execution=tx.now) if is_job(spec) else None
+    job = JobStatus(iteration=0, last_execution=tx.now) if spec.mode.kind in JOB_KINDS else None
     service = Service(id=id or tx.view.new_id(), spec=resolved(tx.view, spec), job_status=job)
     tx.put(service)
     return service
@@ -148,13 +141,20 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
     if spec == service.spec:
         return service
+    return _respecified(tx, service, spec)
+
+
+def _respecified(
+    tx: Transaction, service: Service, spec: ServiceSpec, update: UpdateStatus | None = None
+) -> Service:
+    """The service with another spec, and the present one as its way back."""
     changed = replace(
         service,
         spec=spec,
         spec_version=service.spec_version + 1,
         previous_spec=service.spec,
         previous_spec_version=service.spec_version,
-        update_status=None,
+        update_status=update,
         job_status=_next_run(service, tx.now),
     )
     tx.put(changed)
@@ -183,18 +183,8 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     that it publishes is taken meanwhile."""
     if service.previous_spec is None:
         raise Invalid(f"service {service.spec.name} has no previous version to go back to")
-    changed = replace(
-        service,
-        spec=resolved(tx.view, service.previous_spec),
-        spec_version=service.spec_version + 1,
-        previous_spec=service.spec,
-        previous_spec_version=service.spec_version,
-        update_status=UpdateStatus(
-            state="rollback_started", started_at=tx.now, message="manually requested rollback"
-        ),
-        job_status=_next_run(service, tx.now),
-    )
-    tx.put(changed)
+    update = UpdateStatus(state="rollback_started", started_at=tx.now, message="manually requested rollback")
+    changed = _respecified(tx, service, resolved(tx.view, service.previous_spec), update)
     check_ports(tx.view, changed)
     return changed
 

@@ -58,8 +58,7 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
     if due is not None and _may_start(view, service, cron, due, now):
         status = JobStatus(iteration=iteration_of(service) + 1, last_execution=due)
         plan.put(replace(service, job_status=status))
-        last = due
-    following = schedule.next_after(max(last, now) if not schedule.every else max(last, due or last))
+    following = schedule.next_after(max(last, due or last) if schedule.every else max(last, now))
     if following is not None:
         plan.wake_at(key, following)
 

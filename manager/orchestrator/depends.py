@@ -18,12 +18,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from manager.orchestrator.jobs_state import job_complete
+from manager.orchestrator.jobs_state import iteration_of, job_complete, tasks_of_iteration
+from manager.orchestrator.tasks import paused
 from manager.state import View
 from pyswarm.hindrances import NOT_DEPLOYED
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import Dependency
-from pyswarm.tasks import PAUSED_UPDATE, age_order, is_job, running, slot_key, wanted
+from pyswarm.tasks import age_order, is_job, running, slot_key, wanted
 from pyswarm.up_to_date import Matcher
 
 _WORDS = {
@@ -70,9 +71,8 @@ def failed(view: View, service: Service, dep: Dependency) -> bool:
 def _present(view: View, service: Service) -> Iterable[Task]:
     tasks = [t for t in view.tasks_of_service(service.id) if t.desired_state != TaskState.REMOVE]
     if is_job(service):
-        iteration = service.job_status.iteration if service.job_status else 0
-        return [t for t in tasks if (t.job_iteration or 0) == iteration]
-    if service.update_status is not None and service.update_status.state in PAUSED_UPDATE:
+        return tasks_of_iteration(tasks, iteration_of(service))
+    if paused(service):
         return tasks
     matcher = Matcher(view, service)
     return [t for t in tasks if matcher.clean(t)]

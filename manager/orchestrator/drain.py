@@ -82,6 +82,6 @@ def _as_drained(slot: Slot, node: Node) -> Slot:
 
 def _make_heir(plan: Plan, view: View, service: Service, slot: Slot, now: float) -> None:
     context = ServiceContext(view, service, now)
-    context.put(slot, replace(create(context, slot), rollout="moving"))
+    create(context, slot, "moving")
     release(context, slot)
     context.write_to(plan)

@@ -2,29 +2,28 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from manager.orchestrator import update
-from manager.orchestrator.slots import ServiceContext, Slot, create, end, group, release, settle
+from manager.orchestrator.slots import ServiceContext, Slot, end, fill, group, release, settle
 from pyswarm.constraints import keeps_tasks, takes_new_tasks
-from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.tasks import slot_key
-
-
-def node_slot(service: Service, node_id: str) -> str:
-    """The slot key of the service's task on a node."""
-    return slot_key(Task(id="", service_id=service.id, node_id=node_id))
+from pyswarm.objects import Node, TaskState
 
 
 def reconcile(context: ServiceContext) -> None:
     slots = group(context.view.tasks_of_service(context.service.id))
-    for node in context.view.nodes():
-        key = node_slot(context.service, node.id)
-        if key not in slots and takes_new_tasks(node, context.service):
-            slots[key] = Slot(key, 0, node.id)
+    slots.update((slot.key, slot) for slot in lacking(context, slots))
     staying: list[Slot] = []
     resting: list[Slot] = []
     for slot in slots.values():
         (staying if reconcile_node(context, slot) else resting).append(slot)
     update.advance(context, staying, resting)
+
+
+def lacking(context: ServiceContext, slots: Container[str]) -> list[Slot]:
+    """Empty slots for the nodes that are to have a task and have none of these."""
+    every = ((node, Slot.empty(context.service, node_id=node.id)) for node in context.view.nodes())
+    return [slot for node, slot in every if slot.key not in slots and takes_new_tasks(node, context.service)]
 
 
 def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
@@ -34,8 +33,7 @@ def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
         context.remove(slot)
         return False
     if not keeps_tasks(node, context.service):
-        for task in slot.live:
-            context.say(slot, task, TaskState.SHUTDOWN)
+        context.shut_down(slot)
         return False
     if not takes_new_tasks(node, context.service):
         end(context, slot)
@@ -45,6 +43,5 @@ def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
     if slot.tasks:
         settle(context, slot)
     else:
-        create(context, slot)
-        release(context, slot)
+        fill(context, slot)
     return True

@@ -12,13 +12,21 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from manager.orchestrator.global_ import node_slot
+from manager.orchestrator.global_ import lacking
 from manager.orchestrator.jobs_state import busy, due, iteration_of
-from manager.orchestrator.slots import ServiceContext, Slot, completed, create, end, group, release, settle
+from manager.orchestrator.slots import (
+    ServiceContext,
+    Slot,
+    completed,
+    end,
+    fill,
+    group,
+    settle,
+)
 from pyswarm.constraints import keeps_tasks, takes_new_tasks
 from pyswarm.objects import JobStatus, Node, Task, TaskState
 from pyswarm.restarts import should_restart
-from pyswarm.tasks import is_global, slot_key
+from pyswarm.tasks import is_global
 
 
 def reconcile(context: ServiceContext) -> None:
@@ -34,12 +42,12 @@ def reconcile(context: ServiceContext) -> None:
         if iteration == current:
             continue
         if busy(iterations[iteration]):
-            _go_on(context, iterations[iteration], iteration, new=False)
+            _go_on(context, iterations[iteration], new=False)
             continue
         for slot in group(_kept(context, iterations[iteration])).values():
             end(context, slot)  # the last of a former run has ended: nothing follows it any more
     if due(context.service):
-        _go_on(context, iterations.get(current, []), current, new=True)
+        _go_on(context, iterations.get(current, []), new=True)
 
 
 def _kept(context: ServiceContext, tasks: Sequence[Task]) -> list[Task]:
@@ -61,7 +69,7 @@ def _outdated(context: ServiceContext, tasks: Sequence[Task]) -> bool:
 
 def _next_iteration(context: ServiceContext) -> None:
     status = JobStatus(iteration=iteration_of(context.service) + 1, last_execution=context.now)
-    context.service_put = context.service = replace(context.service, job_status=status)
+    context.change_service(replace(context.service, job_status=status))
 
 
 def old_iterations_to_remove(
@@ -86,7 +94,7 @@ def old_iterations_to_remove(
     return remove
 
 
-def _go_on(context: ServiceContext, tasks: Sequence[Task], iteration: int, new: bool) -> None:
+def _go_on(context: ServiceContext, tasks: Sequence[Task], new: bool) -> None:
     slots = group(_kept(context, tasks))
     if is_global(context.service):
         _global(context, slots, new)
@@ -111,11 +119,9 @@ def _replicated(context: ServiceContext, slots: dict[str, Slot], new: bool) -> N
     for number in range(1, mode.total_completions + 1):
         if room <= 0:
             return
-        key = slot_key(Task(id="", service_id=context.service.id, slot=number))
-        if key not in slots:
-            slot = Slot(key, number, "")
-            create(context, slot)
-            release(context, slot)
+        slot = Slot.empty(context.service, number)
+        if slot.key not in slots:
+            fill(context, slot)
             room -= 1
 
 
@@ -134,11 +140,5 @@ def _global(context: ServiceContext, slots: dict[str, Slot], new: bool) -> None:
             context.shut_down(slot)
         elif takes_new_tasks(node, context.service):
             settle(context, slot)
-    if not new:
-        return
-    for node in context.view.nodes():
-        key = node_slot(context.service, node.id)
-        if key not in slots and takes_new_tasks(node, context.service):
-            slot = Slot(key, 0, node.id)
-            create(context, slot)
-            release(context, slot)
+    for slot in lacking(context, slots) if new else ():
+        fill(context, slot)

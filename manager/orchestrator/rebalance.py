@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from manager.orchestrator.moves import begun, refuges, taken_by
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
@@ -92,19 +92,8 @@ def _any_gentle(view: View) -> bool:
     return any(gentle(view, service) for service in view.services())
 
 
-@dataclass(slots=True)
 class _Balance:
     """One service's spread over the nodes."""
-
-    context: ServiceContext
-    slots: Sequence[Slot]
-    moves: list[tuple[Slot, Task]]
-    leaving: Sequence[Volume] = ()
-    """Volumes that begin to move."""
-    unsettled: bool = False
-    """Whether it is worth to look again soon."""
-    _copied: int = 0
-    """Slots whose volumes are on their way."""
 
     def __init__(self, context: ServiceContext) -> None:
         self.context = context
@@ -122,8 +111,11 @@ class _Balance:
             for slot in self.slots
             if slot.live and context.service.spec.volumes_per_slot
         )
-        self.leaving = ()
+        """Slots whose volumes are on their way."""
+        self.leaving: Sequence[Volume] = ()
+        """Volumes that begin to move."""
         self.unsettled = bool(self.under_way)
+        """Whether it is worth to look again soon."""
 
     @property
     def under_way(self) -> int:
@@ -153,8 +145,7 @@ class _Balance:
             volumes = taken_by(self.context.view, slot.live[0])
             self.leaving = [begun(each, node.id, volumes[0].id, self.context.now) for each in volumes]
             return True
-        task = create(self.context, slot)
-        self.context.put(slot, replace(task, rollout="moving", node_id=node.id))
+        self.context.put(slot, replace(create(self.context, slot, "moving"), node_id=node.id))
         release(self.context, slot)
         return True
 

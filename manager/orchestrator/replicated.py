@@ -5,10 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from manager.orchestrator import update
-from manager.orchestrator.slots import ServiceContext, Slot, create, group, release, settle
+from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
 from manager.orchestrator.victims import slots_to_remove
-from pyswarm.objects import Task
-from pyswarm.tasks import slot_key
 
 MOST_NEW = 1_000
 """Tasks made in one plan; the rest is planned right after, so that no transaction grows without limit."""
@@ -28,8 +26,7 @@ def reconcile(context: ServiceContext) -> None:
     if context.service.spec.stopped:
         return
     for slot in new_slots(context, every, -excess):
-        create(context, slot)
-        release(context, slot)
+        fill(context, slot)
     update.advance(context, list(slots.values()))
 
 
@@ -39,8 +36,8 @@ def new_slots(context: ServiceContext, every: Mapping[str, Slot], count: int) ->
     number = 0
     while len(slots) < min(count, MOST_NEW):
         number += 1
-        key = slot_key(Task(id="", service_id=context.service.id, slot=number))
-        slot = every.get(key) or Slot(key, number, "")
+        slot = Slot.empty(context.service, number)
+        slot = every.get(slot.key, slot)
         if not slot.tasks:
             slots.append(slot)
     if count > MOST_NEW:

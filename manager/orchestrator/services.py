@@ -159,7 +159,7 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
             if is_global(service):
                 keys.append(("service", service.id))
         elif is_global(service):
-            keys.append(("slot", global_.node_slot(service, node.id)))
+            keys.append(("slot", Slot.empty(service, node_id=node.id).key))
     return keys + _no_longer_waited_for(view, node)
 
 

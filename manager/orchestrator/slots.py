@@ -9,16 +9,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 
 from manager.orchestrator.depends import unmet
-from manager.orchestrator.tasks import new_task, node_lost, target_state
+from manager.orchestrator.jobs_state import iteration_of
+from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.homes import one_at_a_time
 from manager.state import Key, Plan, View
 from pyswarm import restarts
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.specs import UpdateConfig, update_config
 from pyswarm.tasks import (
-    PAUSED_UPDATE,
     SELF_ENDED,
     age_order,
     holds_resources,
@@ -52,6 +53,13 @@ class Slot:
     tasks: list[Task] = field(default_factory=list[Task])
     leaving: list[Task] = field(default_factory=list[Task])
 
+    @classmethod
+    def empty(cls, service: Service, number: int = 0, node_id: str = "") -> Slot:
+        """The slot of this number, or on this node."""
+        return cls(
+            slot_key(Task(id="", service_id=service.id, slot=number, node_id=node_id)), number, node_id
+        )
+
     @property
     def newest(self) -> Task | None:
         return self.tasks[-1] if self.tasks else None
@@ -59,6 +67,11 @@ class Slot:
     @property
     def live(self) -> list[Task]:
         return [t for t in self.tasks if live(t)]
+
+    @property
+    def runs(self) -> bool:
+        """Whether a task that is wanted runs in it."""
+        return any(map(running, self.live))
 
 
 def group(tasks: Iterable[Task]) -> dict[str, Slot]:
@@ -83,33 +96,28 @@ class ServiceContext:
         self.view = view
         self.service = service
         self.now = now
-        self.target = target_state(service)
-        self.matcher = Matcher(view, service)
+        self.clean = Matcher(view, service).clean
+        """Whether a task is what the service asks for."""
         self.puts: dict[str, Task] = {}
-        self.service_put: Service | None = None
+        self._service_put: Service | None = None
         self.wakes: dict[Key, float] = {}
-        self._unmet: str | None = None
-        self._alone: str | None = None
 
     @property
     def service_key(self) -> Key:
         return "service", self.service.id
 
-    def clean(self, task: Task) -> bool:
-        return self.matcher.clean(task)
-
-    @property
+    @cached_property
     def alone(self) -> str:
         """The volume that the service's tasks have one after the other, never two at a time."""
-        if self._alone is None:
-            self._alone = one_at_a_time(self.view, self.service)
-        return self._alone
+        return one_at_a_time(self.view, self.service)
 
-    @property
+    @cached_property
     def waiting_for(self) -> str:
-        if self._unmet is None:
-            self._unmet = unmet(self.view, self.service) if self.service.spec.depends_on else ""
-        return self._unmet
+        return unmet(self.view, self.service)
+
+    def change_service(self, service: Service) -> None:
+        """Decide that the service is to be like this."""
+        self._service_put = self.service = service
 
     def wake_at(self, key: Key, when: float) -> None:
         self.wakes[key] = min(when, self.wakes.get(key, when))
@@ -146,8 +154,8 @@ class ServiceContext:
     def write_to(self, plan: Plan) -> None:
         for task in self.puts.values():
             plan.put(task)
-        if self.service_put is not None:
-            plan.put(self.service_put)
+        if self._service_put is not None:
+            plan.put(self._service_put)
         for key, when in self.wakes.items():
             plan.wake_at(key, when)
 
@@ -209,7 +217,7 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
         return False
     # A start-first successor failed beside its predecessor, which still runs: try again.
     return (
-        not _paused(context.service)
+        not paused(context.service)
         and context.clean(newest)
         and newest.status.state in SELF_ENDED
         and restarts.should_restart(newest, context.service)
@@ -219,10 +227,6 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
 def completed(slot: Slot) -> bool:
     """Whether a job's slot has done its work."""
     return any(t.status.state == TaskState.COMPLETE for t in slot.tasks)
-
-
-def _paused(service: Service) -> bool:
-    return service.update_status is not None and service.update_status.state in PAUSED_UPDATE
 
 
 def succeed(context: ServiceContext, slot: Slot) -> Task:
@@ -241,8 +245,7 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
         if not rollout and not by_itself and old.rollout in ROLLED_OUT:
             rollout = "filling"
     not_before = context.now + heir.delay if heir.delay else 0.0 if by_itself else old.not_before
-    return create(
-        context,
+    return context.put(
         slot,
         replace(
             _blank(context, slot),
@@ -256,16 +259,22 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
     )
 
 
-def create(context: ServiceContext, slot: Slot, task: Task | None = None) -> Task:
+def create(context: ServiceContext, slot: Slot, rollout: str = "") -> Task:
     """Add a task to the slot; it stays at READY until `release` lets it go."""
-    task = task if task is not None else _blank(context, slot)
-    return context.put(slot, task)
+    task = _blank(context, slot)
+    return context.put(slot, replace(task, rollout=rollout) if rollout else task)
+
+
+def fill(context: ServiceContext, slot: Slot) -> None:
+    """Give an empty slot its first task, which starts as soon as it may."""
+    create(context, slot)
+    release(context, slot)
 
 
 def _blank(context: ServiceContext, slot: Slot) -> Task:
     iteration = None
     if is_job(context.service):
-        iteration = slot.newest.job_iteration if slot.newest is not None else _iteration(context.service)
+        iteration = slot.newest.job_iteration if slot.newest is not None else iteration_of(context.service)
     return new_task(
         context.view,
         context.service,
@@ -276,12 +285,9 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
     )
 
 
-def _iteration(service: Service) -> int:
-    return service.job_status.iteration if service.job_status is not None else 0
-
-
 def release(context: ServiceContext, slot: Slot) -> None:
     """Let tasks that are held at READY start, or say what they wait for."""
+    target = TaskState.COMPLETE if is_job(context.service) else TaskState.RUNNING
     for task in slot.live:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
             continue
@@ -293,14 +299,14 @@ def release(context: ServiceContext, slot: Slot) -> None:
         else:
             waiting = context.waiting_for
         if start <= context.now and not waiting:
-            context.put(slot, replace(task, desired_state=context.target, waiting_for=""))
+            context.put(slot, replace(task, desired_state=target, waiting_for=""))
         elif task.waiting_for != waiting:
             context.put(slot, replace(task, waiting_for=waiting))
 
 
 def _may_have_to_wait(slot: Slot, task: Task) -> bool:
     """Whether the task is to start beside a running one, and it is not known yet if there is room for both."""
-    return task.status.state < TaskState.ASSIGNED and any(running(t) for t in slot.live)
+    return task.status.state < TaskState.ASSIGNED and slot.runs
 
 
 def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:

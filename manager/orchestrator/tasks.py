@@ -1,4 +1,4 @@
-"""How the managers make a task, and whether they can hear of it."""
+"""How the managers make a task, and what keeps them from going on with one."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from dataclasses import replace
 from manager.state import View
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import TaskSpec
-from pyswarm.tasks import is_job, lost
+from pyswarm.tasks import PAUSED_UPDATE, lost
 
 
-def target_state(service: Service) -> TaskState:
-    """Where the tasks of the service are to get to."""
-    return TaskState.COMPLETE if is_job(service) else TaskState.RUNNING
+def paused(service: Service) -> bool:
+    """Whether an update or a rollback of the service has been paused."""
+    return service.update_status is not None and service.update_status.state in PAUSED_UPDATE
 
 
 def node_lost(view: View, node_id: str) -> bool:

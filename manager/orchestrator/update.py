@@ -33,7 +33,6 @@ from manager.orchestrator.slots import (
 )
 from pyswarm.hindrances import FOR_A_PLACE
 from pyswarm.objects import Task, TaskState, UpdateStatus
-from pyswarm.specs import UpdateConfig
 from pyswarm.tasks import (
     NO_PROGRESS,
     PAUSED_UPDATE,
@@ -66,9 +65,9 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
             return
         if not _can_go_on(context, slots, resting, status):
             if not any(_failure(context, slot, status) for slot in slots) and _make_room(context, slots):
-                _resume(context)
+                _resume(context, context.service.update_status or status)  # which says that it stops first
             return
-        status = _resume(context)
+        status = _resume(context, status)
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
         if not todo:
@@ -84,7 +83,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     failures = [task for slot in (*slots, *resting) if (task := _failure(context, slot, status)) is not None]
     stuck = _stuck(context, slots, flights, status)
     if _too_many(context, status, len(failures) + len(stuck)):
-        _act_on_failure(context, status, _reason(slots, failures, stuck, rollout_config(context.service)))
+        _act_on_failure(context, status, _reason(context, slots, failures, stuck))
         return
     for task in stuck:
         _give_up_waiting(context, (*slots, *resting), task)
@@ -99,7 +98,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
 
 
 def _write(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
-    context.service_put = context.service = replace(context.service, update_status=status)
+    context.change_service(replace(context.service, update_status=status))
     return status
 
 
@@ -133,34 +132,22 @@ def _can_go_on(
     return False
 
 
-def _resume(context: ServiceContext) -> UpdateStatus:
-    status = context.service.update_status
-    assert status is not None, "it is paused"
-    back = status.state == "rollback_paused"
+def _saying(status: UpdateStatus, message: str) -> UpdateStatus:
+    """With another message, and the note on why it stops first, if there is one."""
     _, mark, note = status.message.partition(STOP_FIRST)
-    return _write(
-        context,
-        replace(
-            status,
-            state="rollback_started" if back else "updating",
-            progressed_at=context.now,
-            message=(ROLLING_BACK if back else IN_PROGRESS) + mark + note,
-        ),
-    )
+    return replace(status, message=message + mark + note)
+
+
+def _resume(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
+    back = status.state == "rollback_paused"
+    status = replace(status, state="rollback_started" if back else "updating", progressed_at=context.now)
+    return _write(context, _saying(status, ROLLING_BACK if back else IN_PROGRESS))
 
 
 def _complete(context: ServiceContext, status: UpdateStatus) -> None:
     back = status.state == "rollback_started"
-    _, mark, note = status.message.partition(STOP_FIRST)
-    _write(
-        context,
-        replace(
-            status,
-            state="rollback_completed" if back else "completed",
-            completed_at=context.now,
-            message=("rollback completed" if back else "update completed") + mark + note,
-        ),
-    )
+    status = replace(status, state="rollback_completed" if back else "completed", completed_at=context.now)
+    _write(context, _saying(status, "rollback completed" if back else "update completed"))
 
 
 def _outdated(context: ServiceContext, slot: Slot) -> bool:
@@ -268,33 +255,29 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, reason: str) 
         and not back
         and service.previous_spec is not None
     ):
-        context.service_put = context.service = replace(
-            service,
-            spec=service.previous_spec,
-            spec_version=service.spec_version + 1,
-            previous_spec=None,
-            previous_spec_version=0,
-            update_status=UpdateStatus(
-                state="rollback_started",
-                started_at=context.now,
-                progressed_at=context.now,
-                message=f"update rolled back due to {reason}",
-            ),
+        context.change_service(
+            replace(
+                service,
+                spec=service.previous_spec,
+                spec_version=service.spec_version + 1,
+                previous_spec=None,
+                previous_spec_version=0,
+                update_status=UpdateStatus(
+                    state="rollback_started",
+                    started_at=context.now,
+                    progressed_at=context.now,
+                    message=f"update rolled back due to {reason}",
+                ),
+            )
         )
         return
     word = "rollback" if back else "update"
-    _write(
-        context,
-        replace(
-            status,
-            state="rollback_paused" if back else "paused",
-            message=f"{word} paused due to {reason}",
-        ),
-    )
+    state = "rollback_paused" if back else "paused"
+    _write(context, replace(status, state=state, message=f"{word} paused due to {reason}"))
 
 
 def _reason(
-    slots: Sequence[Slot], failures: Sequence[Task], stuck: Sequence[Task], config: UpdateConfig
+    context: ServiceContext, slots: Sequence[Slot], failures: Sequence[Task], stuck: Sequence[Task]
 ) -> str:
     if failures:
         first = failures[0]
@@ -310,9 +293,8 @@ def _reason(
         detail = f": {culprit.status.err}" if culprit.status.err else ""
         return f"failure or early termination of task {culprit.id}{detail}"
     task = stuck[0]
-    deadline = PROGRESS_DEADLINE if config.progress_deadline is None else config.progress_deadline
     why = task.status.err or task.waiting_for or task.status.message
-    return f"{NO_PROGRESS}{deadline:g} s: task {task.id} is {task.status.state.name.lower()}" + (
+    return f"{NO_PROGRESS}{_deadline(context):g} s: task {task.id} is {task.status.state.name.lower()}" + (
         f" ({why})" if why else ""
     )
 
@@ -343,7 +325,7 @@ def _placeless_last(slots: Sequence[Slot], room: Room) -> Iterator[Slot]:
     """A start-first task that fits nowhere stays in flight, and would keep the slots behind it waiting."""
     last: list[Slot] = []
     for slot in slots:
-        if len(last) < MOST_PUT_OFF and any(map(running, slot.live)) and room.without(slot):
+        if len(last) < MOST_PUT_OFF and slot.runs and room.without(slot):
             last.append(slot)
         else:
             yield slot
@@ -352,7 +334,7 @@ def _placeless_last(slots: Sequence[Slot], room: Room) -> Iterator[Slot]:
 
 def _obstacle(context: ServiceContext, room: Room, slot: Slot, start_first: bool) -> str:
     """Why what runs in the slot is not stopped for its next task yet; "" when it may be."""
-    if not any(running(t) for t in slot.live):
+    if not slot.runs:
         return ""
     if context.waiting_for or start_first:
         return context.waiting_for
@@ -364,10 +346,9 @@ def _say_obstacle(context: ServiceContext, reason: str) -> None:
     status = context.service.update_status
     if status is None or not status.message.startswith(IN_PROGRESS):
         return
-    _, mark, note = status.message.partition(STOP_FIRST)
-    message = IN_PROGRESS + (f" ({reason})" if reason else "") + mark + note
-    if message != status.message:
-        _write(context, replace(status, message=message))
+    said = _saying(status, IN_PROGRESS + (f" ({reason})" if reason else ""))
+    if said != status:
+        _write(context, said)
 
 
 def _say_stop_first(context: ServiceContext, reason: str) -> None:
@@ -377,7 +358,7 @@ def _say_stop_first(context: ServiceContext, reason: str) -> None:
 
 
 def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
-    return any(running(t) for t in slot.live), slot.number, slot.key
+    return slot.runs, slot.number, slot.key
 
 
 def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
@@ -386,9 +367,7 @@ def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
         new = succeed(context, slot)
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
     else:
-        empty = not any(running(t) for t in slot.live)
-        new = create(context, slot)
-        context.put(slot, replace(new, rollout="filling" if empty else "replacing"))
+        new = create(context, slot, "replacing" if slot.runs else "filling")
         for task in slot.live:
             if task.id != new.id and not (start_first and running(task)):
                 context.say(slot, task, TaskState.SHUTDOWN)
