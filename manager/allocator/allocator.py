@@ -43,7 +43,7 @@ from pyswarm.objects import (
     TaskState,
     VirtualIP,
 )
-from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, ServiceSpec
+from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.tasks import live, lost
 
 PENDING_MESSAGE = "pending task scheduling"
@@ -90,8 +90,7 @@ class _Round:
         """The network that carries ingress ports, the oldest if a mistake made two."""
         if self.ingress_id is None:
             found = [n for n in self.view.networks() if n.spec.ingress and not n.pending_delete]
-            oldest = min(found, key=lambda n: (n.meta.created_at, n.id), default=None)
-            self.ingress_id = oldest.id if oldest is not None else ""
+            self.ingress_id = _oldest_first(found)[0].id if found else ""
         return self.network(self.ingress_id) if self.ingress_id else None
 
 
@@ -99,7 +98,6 @@ class Allocator:
     """The allocator as a Reconciler. `exclude` are subnets never to choose: the machines' own networks."""
 
     def __init__(self, exclude: Sequence[str] = ()) -> None:
-        self._exclude = tuple(exclude)
         self.ledger = Ledger()
         self._subnets = SubnetAllocator(exclude)
         self._blocked: dict[str, None] = {}
@@ -254,15 +252,14 @@ class Allocator:
         if endpoint is None:
             self._blocked.pop(service.id, None)
             return
-        wanted = {network.id for network in self._vip_networks(work, service)}
-        pools = {network_id: work.network(network_id) for network_id in wanted}
+        wanted = {network.id: network for network in self._vip_networks(work, service)}
         kept = replace(
             endpoint,
             ports=() if service.pending_delete else still_wanted(service.spec.endpoint, endpoint),
             virtual_ips=tuple(
                 vip
                 for vip in endpoint.virtual_ips
-                if service.pending_delete or _still_good(work, vip, pools.get(vip.network_id))
+                if service.pending_delete or _still_good(work, vip, wanted.get(vip.network_id))
             ),
         )
         if kept != endpoint:
@@ -296,7 +293,7 @@ class Allocator:
     def _vip_networks(self, work: _Round, service: Service) -> list[Network]:
         """The networks on which the service is to have a virtual IP."""
         spec = service.spec
-        if spec.endpoint.mode != "vip" or _no_networks(spec):
+        if spec.endpoint.mode != "vip" or _no_networks(spec.task):
             return []
         networks = [work.network(wish.target) for wish in spec.task.networks]
         if publishes(spec.endpoint.ports):
@@ -392,7 +389,7 @@ class Allocator:
     def _connect_anew(self, work: _Round, service: Service) -> None:
         """Give a container made by hand that runs its place on the networks that it was connected to meanwhile. What
         cannot be had is left as it is: whoever asked for it is told."""
-        wishes = () if _no_networks(service.spec) else service.spec.task.networks
+        wishes = () if _no_networks(service.spec.task) else service.spec.task.networks
         for task in work.view.tasks_of_service(service.id):
             if not task.layer or is_new(task) or not holds_addresses(task):
                 continue
@@ -418,9 +415,9 @@ class Allocator:
         endpoint = task.endpoint
         if service is not None and service.endpoint is not None:
             endpoint = EndpointSpec(mode=service.endpoint.spec.mode, ports=service.endpoint.ports)
-        wishes = [] if task.spec.container.network_mode in ("host", "none") else list(task.spec.networks)
+        wishes = [] if _no_networks(task.spec) else list(task.spec.networks)
         ingress = work.ingress() if publishes(endpoint.ports) else None
-        if ingress is not None and task.spec.container.network_mode not in ("host", "none"):
+        if ingress is not None and not _no_networks(task.spec):
             wishes.append(NetworkAttachmentSpec(target=ingress.id))
         status = replace(
             task.status, state=TaskState.PENDING, timestamp=work.now, message=PENDING_MESSAGE, err=""
@@ -450,9 +447,9 @@ class Allocator:
         return tuple(attachments.values())
 
     def _take(
-        self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner, families: int = 2
+        self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner
     ) -> tuple[list[str], int]:
-        """Hold an address of each pool of the network (of the first `families`) for the owner; returns them
+        """Hold an address of each pool of the network for the owner; returns them
         as CIDRs, and the first as a number."""
         name = network.spec.name or network.id
         if _unallocated(network) and network.id not in work.reasons:
@@ -463,7 +460,7 @@ class Allocator:
             raise _NotYet(f"network {name} has no subnet: {reason}")
         if network.id in work.full and not fixed:
             raise _NotYet(work.full[network.id])
-        ranges = work.ranges_of(network)[:families]
+        ranges = work.ranges_of(network)
         asked = _fixed_addresses(ranges, fixed, name)
         taken: list[int] = []
         for position, pool in enumerate(ranges):
@@ -511,8 +508,8 @@ def _unallocated(network: Network) -> bool:
     return not network.pending_delete and has_addresses(network.spec) and not (network.pools and network.vni)
 
 
-def _no_networks(spec: ServiceSpec) -> bool:
-    return spec.task.container.network_mode in ("host", "none")
+def _no_networks(spec: TaskSpec) -> bool:
+    return spec.container.network_mode in ("host", "none")
 
 
 def _same_wishes(before: Service | None, after: Service) -> bool:

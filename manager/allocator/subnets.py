@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import ipaddress
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from manager.allocator.addresses import IPNetwork
@@ -55,10 +56,8 @@ def _asked_subnets(network: Network) -> list[Taken]:
     label = f"network {network.spec.name or network.id}"
     asked: list[Taken] = []
     for pool in network.spec.ipam if not network.pools else ():
-        try:
+        with suppress(ValueError):
             asked.append(Taken(ipaddress.ip_network(pool.subnet, strict=False), label))
-        except ValueError:
-            continue
     return asked
 
 
@@ -75,20 +74,19 @@ def connected_subnets(view: View) -> list[Taken]:
     ]
 
 
-def check_network(
-    view: View, spec: NetworkSpec, *, exclude: Sequence[str] = (), network_id: str = ""
-) -> None:
+def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ()) -> None:
     """Whether a network of this spec can be made: raises Invalid when the spec is wrong in itself, Conflict
-    when it clashes with what is there. `exclude` are subnets that the cluster must not use; `network_id` is
-    the network's own id when it exists already."""
+    when it clashes with what is there. `exclude` are subnets that the cluster must not use."""
     if not has_addresses(spec):
         return
-    others = [network for network in view.networks() if network.id != network_id]
-    taken = [*_excluded(exclude), *(t for n in others for t in (*given_subnets(n), *_asked_subnets(n)))]
+    taken = [
+        *_excluded(exclude),
+        *(t for n in view.networks() for t in (*given_subnets(n), *_asked_subnets(n))),
+    ]
     for where, subnet in checked_pools(spec):
         _check_overlap(subnet, taken, where)
     if spec.ingress:
-        _check_ingress(view, spec, network_id)
+        _check_ingress(view, spec)
 
 
 def _check_overlap(subnet: IPNetwork, taken: Iterable[Taken], where: str) -> None:
@@ -100,11 +98,11 @@ def _check_overlap(subnet: IPNetwork, taken: Iterable[Taken], where: str) -> Non
             )
 
 
-def _check_ingress(view: View, spec: NetworkSpec, network_id: str) -> None:
+def _check_ingress(view: View, spec: NetworkSpec) -> None:
     if spec.internal or spec.attachable:
         raise Invalid(f"network {spec.name}: the ingress network can be neither internal nor attachable")
     for network in view.networks():
-        if network.spec.ingress and network.id != network_id and not network.pending_delete:
+        if network.spec.ingress and not network.pending_delete:
             raise Conflict(
                 f"network {spec.name}: {network.spec.name} is the ingress network already: remove it first"
             )

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from manager.dispatcher.members import ingress_network, serves_ingress
-from manager.dispatcher.needs import Needs, has_container, needs_of, told
+from manager.dispatcher.needs import Needs, needs_of, told
 from manager.dispatcher.tables import IngressTable, Tables
 from manager.state import Changed, View
 from pyswarm.objects import (
@@ -31,6 +31,7 @@ from pyswarm.objects import (
     Task,
     Volume,
 )
+from pyswarm.tasks import holds_resources
 
 _Stored = TypeVar("_Stored", Secret, Config, Volume)
 
@@ -170,7 +171,7 @@ def _same_for_node(one: Task, other: Task) -> bool:
     return (
         one.node_id == other.node_id
         and told(one) == told(other)
-        and has_container(one) == has_container(other)
+        and holds_resources(one) == holds_resources(other)
         and same_for_agent(one, other)
     )
 

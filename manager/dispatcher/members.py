@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from manager.dispatcher.needs import has_container
 from manager.state import View
 from pyswarm.constraints import node_matches
 from pyswarm.errors import Invalid
@@ -28,6 +27,7 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import STACK_LABEL
+from pyswarm.tasks import holds_resources
 from pyswarm.templating import task_context
 
 
@@ -53,7 +53,7 @@ def _by_family(cidrs: Iterable[str]) -> tuple[str, str]:
 
 def member_of(view: View, task: Task, network_id: str) -> Member | None:
     """The task's entry in the table of the network, or None when it is not to be in it."""
-    if not has_container(task):
+    if not holds_resources(task):
         return None
     attachment = next((a for a in task.networks if a.network_id == network_id), None)
     node = view.get(Node, task.node_id)

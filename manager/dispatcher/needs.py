@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import TypeVar
 
+from manager.scheduler.usage import volumes_of
 from manager.state import View
 from pyswarm.objects import (
     Config,
@@ -14,20 +15,14 @@ from pyswarm.objects import (
     Task,
     TaskState,
     Volume,
-    alive,
-    volume_name,
 )
 from pyswarm.specs import FileReference
+from pyswarm.tasks import holds_resources
 
 
 def told(task: Task) -> bool:
     """Whether the task's node is told of it: from ASSIGNED on until its record is deleted."""
     return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
-
-
-def has_container(task: Task) -> bool:
-    """Whether the task has, or will have, a container that needs things of its node."""
-    return told(task) and alive(task.status.state)
 
 
 @dataclass(slots=True)
@@ -43,7 +38,7 @@ class Needs:
 def needs_of(view: View, tasks: Iterable[Task]) -> Needs:
     needs = Needs()
     for task in tasks:
-        if not has_container(task):
+        if not holds_resources(task):
             continue
         container = task.spec.container
         for reference in container.secrets:
@@ -52,10 +47,8 @@ def needs_of(view: View, tasks: Iterable[Task]) -> Needs:
         for reference in container.configs:
             if (config := _referenced(view, Config, reference)) is not None:
                 needs.configs[config.id] = config
-        for mount in container.mounts:
-            name = volume_name(task, mount)
-            volume = view.by_name(Volume, name) if name else None
-            if volume is not None:
+        for name in volumes_of(task):
+            if (volume := view.by_name(Volume, name)) is not None:
                 needs.volumes[volume.id] = volume
         for attachment in task.networks:
             if view.get(Network, attachment.network_id) is not None:

@@ -13,8 +13,9 @@ from dataclasses import dataclass, replace
 from manager.orchestrator.moves import refuges, together, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.homes import leaving
+from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeCopy, volume_name
+from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeCopy
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL
 from pyswarm.tasks import holds_resources
 
@@ -179,11 +180,7 @@ def wanted_on(view: View, volume: Volume, home: Node) -> Sequence[str]:
 
 def _in_use(view: View, volume: Volume, node: Node) -> bool:
     """Whether tasks there have a copy of their own, as those of global services do."""
-    return any(
-        volume_name(task, mount) == volume.spec.name and holds_resources(task)
-        for task in view.tasks_of_node(node.id)
-        for mount in task.spec.container.mounts
-    )
+    return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
 
 
 def too_few(view: View, volume: Volume) -> str:

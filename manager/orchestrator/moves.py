@@ -21,7 +21,7 @@ from dataclasses import replace
 from manager.orchestrator.tasks import blank_task
 from manager.scheduler.filters import node_reason, reason_against, request_of
 from manager.scheduler.homes import roams
-from manager.scheduler.usage import Usage
+from manager.scheduler.usage import Usage, volumes_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import (
     MovePhase,
@@ -35,7 +35,6 @@ from pyswarm.objects import (
     VolumeMove,
     volume_name,
 )
-from pyswarm.specs import Mount
 from pyswarm.tasks import holds_resources, live
 
 AWAY = 60.0
@@ -97,21 +96,17 @@ def together(view: View, volume: Volume) -> Sequence[Volume]:
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
         for task in users(view, pending.pop(), volume.node_id):
-            for mount in task.spec.container.mounts:
-                name = volume_name(task, mount)
-                other = view.by_name(Volume, name) if name and name not in found else None
-                if other is not None and other.node_id == volume.node_id and not roams(other, mount):
-                    found[name] = other
-                    pending.append(name)
+            for other in _at_home(view, task):
+                if other.spec.name not in found:
+                    found[other.spec.name] = other
+                    pending.append(other.spec.name)
     return list(found.values())
 
 
 def taken_by(view: View, task: Task) -> Sequence[Volume]:
     """The volumes that move when the task goes to another node."""
-    node = view.get(Node, task.node_id)
-    here = (_home_here(view, task, m, node) for m in task.spec.container.mounts if node is not None)
-    own = next(filter(None, here), None)
-    return together(view, own) if own is not None else ()
+    own = _at_home(view, task) if view.get(Node, task.node_id) is not None else ()
+    return together(view, own[0]) if own else ()
 
 
 def users(view: View, name: str, node_id: str) -> Sequence[Task]:
@@ -119,9 +114,7 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
     return [
         task
         for task in view.tasks_of_node(node_id)
-        if task.slot
-        and holds_resources(task)
-        and any(volume_name(task, m) == name for m in task.spec.container.mounts)
+        if task.slot and holds_resources(task) and name in volumes_of(task)
     ]
 
 
@@ -205,9 +198,7 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
     staying: set[str] = set()
     begun_now: dict[str, bool] = {}
     for task in tasks:
-        volumes = [
-            v for m in task.spec.container.mounts if (v := _home_here(view, task, m, node)) is not None
-        ]
+        volumes = _at_home(view, task)
         if not task.slot or not live(task) or not volumes:
             continue
         moving = [begun_now[v.id] if v.id in begun_now else _copying(v) for v in volumes]
@@ -225,10 +216,10 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
     return staying
 
 
-def _home_here(view: View, task: Task, mount: Mount, node: Node) -> Volume | None:
-    name = volume_name(task, mount)
-    volume = view.by_name(Volume, name) if name else None
-    return volume if volume is not None and volume.node_id == node.id and not roams(volume, mount) else None
+def _at_home(view: View, task: Task) -> Sequence[Volume]:
+    """The task's volumes whose home is its node."""
+    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
+    return [v for v, mount in found if v is not None and v.node_id == task.node_id and not roams(v, mount)]
 
 
 def _copying(volume: Volume) -> bool:
@@ -274,17 +265,13 @@ def _successor(view: View, task: Task) -> Task:
 
 
 def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str:
-    usage = Usage()
-    for other in view.tasks_of_node(node.id):
-        usage.replace(other.id, other)
+    usage = Usage.of(view.tasks_of_node(node.id))
     for number, task in enumerate(tasks):
         like = replace(task, node_id="")
         request = request_of(like, view)
         staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
         request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
-        if reason := reason_against(
-            request, node, usage.load(node.id), usage.service_counts(task.service_id).get(node.id, 0)
-        ):
+        if reason := reason_against(request, node, usage):
             return f"service {task.service_name} could not follow it ({reason})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
         usage.replace(f"{task.id}/{number}", placed)

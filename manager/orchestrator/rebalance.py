@@ -23,7 +23,7 @@ from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
 from pyswarm.constraints import takes_new_tasks
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
-from pyswarm.tasks import live, running, updating
+from pyswarm.tasks import running, updating
 
 KEY: Key = ("cluster", "rebalance")
 MOVES_PER_SERVICE = 1
@@ -164,7 +164,7 @@ class _Balance:
             for node in nodes if source is not None else ():
                 if not spread.helps(source, node):
                     continue
-                if _fits(view, task, node, spread.on_node[node.id]):
+                if _fits(view, task, node):
                     return by_task[task.id], node
                 self.unsettled = True  # nobody says when there is room
         return None
@@ -176,11 +176,11 @@ class _Spread:
     def __init__(self, view: View, service: Service, tasks: Sequence[Task]) -> None:
         self._preferences = [p.spread_descriptor for p in service.spec.task.placement.preferences]
         self._in_branch: Counter[tuple[str, ...]] = Counter()
-        self.on_node: Counter[str] = Counter()
+        self._on_node: Counter[str] = Counter()
         for task in tasks:
             node = view.get(Node, task.node_id)
             if node is not None:
-                self.on_node[node.id] += 1
+                self._on_node[node.id] += 1
                 for branch in self._branches(node):
                     self._in_branch[branch] += 1
 
@@ -190,7 +190,7 @@ class _Spread:
         return [values[: depth + 1] for depth in range(len(values))]
 
     def loads(self, node: Node) -> tuple[int, ...]:
-        return (*(self._in_branch[branch] for branch in self._branches(node)), self.on_node[node.id])
+        return (*(self._in_branch[branch] for branch in self._branches(node)), self._on_node[node.id])
 
     def helps(self, source: Node | None, target: Node) -> bool:
         """Whether one task less on `source` and one more on `target` makes the spread more even, at the
@@ -200,17 +200,14 @@ class _Spread:
         for mine, other in zip(self._branches(source), self._branches(target), strict=True):
             if mine != other:
                 return self._in_branch[mine] - self._in_branch[other] >= 2
-        return self.on_node[source.id] - self.on_node[target.id] >= 2
+        return self._on_node[source.id] - self._on_node[target.id] >= 2
 
 
-def _fits(view: View, task: Task, node: Node, own: int) -> bool:
+def _fits(view: View, task: Task, node: Node) -> bool:
     """Whether the scheduler could place a task like this on the node, now, with the volumes that are its own."""
     if task.slot_volumes and (home := view.get(Node, task.node_id)) is not None:
         volumes = taken_by(view, task)
         free = volumes and not any(volume.move is not None or volume.trouble for volume in volumes)
         return bool(free) and any(each.id == node.id for each in refuges(view, volumes, home))
-    usage = Usage()
-    for other in view.tasks_of_node(node.id):
-        usage.replace(other.id, other)
-    like = replace(task, node_id="")
-    return live(task) and not reason_against(request_of(like, view), node, usage.load(node.id), own)
+    request = request_of(replace(task, node_id=""), view)
+    return not reason_against(request, node, Usage.of(view.tasks_of_node(node.id)))

@@ -62,9 +62,5 @@ class Room:
         return request_of(replace(task, networks=networks), self._context.view)
 
     def _reason(self, request: Request, node: Node, gone: Collection[str]) -> str:
-        usage = Usage()
-        for task in self._context.view.tasks_of_node(node.id):
-            if wanted(task) and task.id not in gone:
-                usage.replace(task.id, task)
-        own = usage.service_counts(self._context.service.id).get(node.id, 0)
-        return reason_against(request, node, usage.load(node.id), own)
+        staying = (t for t in self._context.view.tasks_of_node(node.id) if wanted(t) and t.id not in gone)
+        return reason_against(request, node, Usage.of(staying))

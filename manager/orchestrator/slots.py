@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import Literal
 
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.jobs_state import iteration_of
@@ -259,7 +260,9 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
     )
 
 
-def create(context: ServiceContext, slot: Slot, rollout: str = "") -> Task:
+def create(
+    context: ServiceContext, slot: Slot, rollout: Literal["", "replacing", "filling", "moving"] = ""
+) -> Task:
     """Add a task to the slot; it stays at READY until `release` lets it go."""
     task = _blank(context, slot)
     return context.put(slot, replace(task, rollout=rollout) if rollout else task)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from itertools import islice
 
 from manager.scheduler.homes import Homes, one_at_a_time
-from manager.scheduler.usage import HostPort, Load, host_ports, volumes_of
+from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
 from manager.state import Changed, View
 from pyswarm import docker_socket
 from pyswarm.constraints import Constraint, normal_architecture, parse_all, unmatched
@@ -21,6 +21,7 @@ from pyswarm.devices import is_name, kind_of, serves
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Service, Task, TaskState
 from pyswarm.specs import GenericResource
+from pyswarm.tasks import holds_resources, wanted
 
 BUILT_IN_DRIVERS = {
     "Volume": frozenset({"", "local"}),
@@ -82,11 +83,6 @@ class Request:
     beside: tuple[tuple[str, frozenset[str]], ...] = ()
     """Services whose namespaces the tasks join, each with the nodes on which it runs."""
 
-    @property
-    def dynamic(self) -> bool:
-        """Whether what is taken on a node matters at all."""
-        return bool(self.nano_cpus or self.memory or self.generic or self.max_replicas or self.ports)
-
 
 def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
     """What `task` asks for. `homes` knows where volumes are, if a plan has decided about some."""
@@ -140,22 +136,19 @@ def _encrypted(task: Task, view: View) -> bool:
 
 
 def _plugins(task: Task, view: View) -> tuple[str, ...]:
-    wanted: dict[str, None] = {}
+    drivers: list[tuple[str, str]] = []
     for mount in task.spec.container.mounts:
         if mount.type in ("volume", "cluster") and mount.volume_driver is not None:
-            _want(wanted, "Volume", mount.volume_driver.name)
+            drivers.append(("Volume", mount.volume_driver.name))
     for attachment in task.networks:
         network = view.get(Network, attachment.network_id)
         if network is not None:
-            _want(wanted, "Network", network.spec.driver.name)
+            drivers.append(("Network", network.spec.driver.name))
     if task.spec.log_driver is not None:
-        _want(wanted, "Log", task.spec.log_driver.name)
-    return tuple(wanted)
-
-
-def _want(wanted: dict[str, None], kind: str, driver: str) -> None:
-    if driver not in BUILT_IN_DRIVERS[kind]:
-        wanted[f"{kind}/{driver}"] = None
+        drivers.append(("Log", task.spec.log_driver.name))
+    return tuple(
+        f"{kind}/{name}" for kind, name in dict.fromkeys(drivers) if name not in BUILT_IN_DRIVERS[kind]
+    )
 
 
 def _generic(resources: tuple[GenericResource, ...]) -> tuple[tuple[str, int], ...]:
@@ -171,8 +164,8 @@ def _stopping(task: Task, view: View) -> frozenset[str]:
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not one_at_a_time(view, service):
         return frozenset()
-    former = (t for t in view.tasks_of_slot(task) if t.desired_state > TaskState.COMPLETE)
-    return frozenset(t.node_id for t in former if TaskState.ASSIGNED <= t.status.state <= TaskState.RUNNING)
+    former = (t for t in view.tasks_of_slot(task) if not wanted(t))
+    return frozenset(t.node_id for t in former if holds_resources(t))
 
 
 def _beside(task: Task, view: View) -> tuple[tuple[str, frozenset[str]], ...]:
@@ -257,10 +250,10 @@ def devices(static: Static, node: Node) -> str:
     for name in static.devices:
         if name not in there:
             return f"without device {name}"
-    for wanted in static.some_devices:
-        if not _has(node, wanted):
-            what = wanted.driver or "/".join(wanted.capabilities) or "device"
-            return f"without {', '.join(wanted.ids) or max(wanted.count, 1)} {what}"
+    for some in static.some_devices:
+        if not _has(node, some):
+            what = some.driver or "/".join(some.capabilities) or "device"
+            return f"without {', '.join(some.ids) or max(some.count, 1)} {what}"
     return ""
 
 
@@ -381,19 +374,21 @@ DYNAMIC: tuple[Callable[[Request, Node, Load, int], str], ...] = (
     max_replicas,
     ports,
 )
+"""Each is given what is held on the node, and the number of the service's own tasks there."""
 
 
-def dynamic_reason(request: Request, node: Node, load: Load, own: int) -> str:
-    """The first dynamic filter's reason, or ""; `own` is the number of the service's tasks on the node."""
+def dynamic_reason(request: Request, node: Node, usage: Usage) -> str:
+    """The first dynamic filter's reason, or ""."""
+    load, own = usage.load(node.id), usage.service_counts(request.service_id).get(node.id, 0)
     for check in DYNAMIC:
         if reason := check(request, node, load, own):
             return reason
     return ""
 
 
-def reason_against(request: Request, node: Node, load: Load, own: int) -> str:
+def reason_against(request: Request, node: Node, usage: Usage) -> str:
     """Why the node cannot take one more of these tasks, or ""."""
-    return static_reason(request.static, node) or dynamic_reason(request, node, load, own)
+    return static_reason(request.static, node) or dynamic_reason(request, node, usage)
 
 
 # ------------------------------------------------------------------------------------- generic resources

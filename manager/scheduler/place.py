@@ -18,7 +18,8 @@ from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
 from manager.state import View
 from pyswarm.constraints import label_of
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
+from pyswarm.objects import Node, NodeState, Service, Task, TaskState
+from pyswarm.tasks import live
 
 Rank = tuple[float, ...]
 
@@ -142,14 +143,9 @@ class Placer:
         if self._last is not None:
             self._pool.settle(self._last, placed=True)
             self._last = None
-        counts = self._usage.service_counts(self._request.service_id)
         while (node_id := self._pool.pop()) is not None:
             node = self._view.get(Node, node_id)
-            reason = (
-                dynamic_reason(self._request, node, self._usage.load(node_id), counts.get(node_id, 0))
-                if node is not None
-                else "down"
-            )
+            reason = dynamic_reason(self._request, node, self._usage) if node is not None else "down"
             if not reason and node is not None:
                 self._last = node_id
                 return node
@@ -261,11 +257,7 @@ def removal_order(view: View, service: Service, tasks: Sequence[Task]) -> list[T
     with the most tasks in total, then the highest slot. (Binpack empties the emptiest node first.)
     """
     running = {task.id: _runs(view, task) for task in tasks}
-    counts = Counter(
-        task.node_id
-        for task in view.tasks_of_service(service.id)
-        if task.desired_state <= TaskState.COMPLETE and alive(task.status.state)
-    )
+    counts = Counter(task.node_id for task in view.tasks_of_service(service.id) if live(task))
     ordered: list[Task] = []
     for wanted in (False, True):
         candidates = [task for task in tasks if running[task.id] == wanted]
@@ -298,7 +290,9 @@ def _removal_tree(
     descriptors = [preference.spread_descriptor for preference in placement.preferences]
     entries: list[tuple[tuple[str, ...], str, _Leaf]] = []
     for node_id in sorted({*by_node, *(id for id, count in counts.items() if count > 0)}):
-        leaf = _Leaf(counts.get(node_id, 0), _wanted_on(view, node_id), by_node.get(node_id, []))
+        leaf = _Leaf(
+            counts.get(node_id, 0), sum(map(live, view.tasks_of_node(node_id))), by_node.get(node_id, [])
+        )
         node = view.get(Node, node_id)
         path = branches_of(node, descriptors) if node is not None else ()
         entries.append((path or ("",) * len(descriptors), node_id, leaf))
@@ -319,13 +313,3 @@ def _removal_level(entries: Sequence[tuple[tuple[str, ...], str, _Leaf]], sign: 
     branch = _Branch(children, sum(child.count for child in children.values()), sign)
     branch.start()
     return branch
-
-
-def _wanted_on(view: View, node_id: str) -> int:
-    if not node_id:
-        return 0
-    return sum(
-        1
-        for task in view.tasks_of_node(node_id)
-        if task.desired_state <= TaskState.COMPLETE and alive(task.status.state)
-    )

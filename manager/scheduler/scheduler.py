@@ -26,8 +26,8 @@ from manager.scheduler.homes import Homes, held_up
 from manager.scheduler.place import Placer
 from manager.scheduler.usage import Usage, is_waiting
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, Service, Task, TaskState, Volume, alive
-from pyswarm.tasks import running, wanted
+from pyswarm.objects import Node, Service, Task, TaskState, Volume
+from pyswarm.tasks import holds_resources, running, wanted
 
 ASSIGNED_MESSAGE = "scheduler assigned task to node"
 CONFIRMED_MESSAGE = "scheduler confirmed task can run on preassigned node"
@@ -148,17 +148,15 @@ class Scheduler:
     def _fits_one(self, view: View, task: Task, nodes: Iterable[Node]) -> bool:
         request = request_of(task, view)
         return any(
-            not self._reason(request, node) for node in nodes if not task.node_id or task.node_id == node.id
+            not reason_against(request, node, self.usage)
+            for node in nodes
+            if not task.node_id or task.node_id == node.id
         )
-
-    def _reason(self, request: Request, node: Node) -> str:
-        own = self.usage.service_counts(request.service_id).get(node.id, 0)
-        return reason_against(request, node, self.usage.load(node.id), own)
 
     def _confirm(self, view: View, task: Task, plan: Plan, now: float) -> None:
         node = view.get(Node, task.node_id)
         request = request_of(task, view, self._homes)
-        reason = self._reason(request, node) if node is not None else "gone"
+        reason = reason_against(request, node, self.usage) if node is not None else "gone"
         if node is None or reason:
             self._wait(task, explain({reason: 1}), ("service", task.service_id), plan, now)
             return
@@ -241,13 +239,12 @@ class Scheduler:
         return known
 
     def _explain(self, view: View, request: Request, reasons: Mapping[str, int]) -> str:
-        text = explain(reasons)
         for name, node_id in request.volumes:
             node = view.get(Node, node_id)
-            reason = self._reason(request, node) if node is not None else "gone"
+            reason = reason_against(request, node, self.usage) if node is not None else "gone"
             if reason:
                 return held_up(view, name, node_id, reason)
-        return text
+        return explain(reasons)
 
     def _assign(
         self, view: View, task: Task, node: Node, request: Request, message: str, plan: Plan, now: float
@@ -255,12 +252,7 @@ class Scheduler:
         """Place the task; whether a volume has got its home by it."""
         generic = claim_generic(node, self.usage.load(node.id), request.generic) if request.generic else ()
         status = replace(task.status, state=TaskState.ASSIGNED, timestamp=now, message=message, err="")
-        assigned = replace(
-            task,
-            node_id=node.id,
-            status=status,
-            assigned_generic=generic,
-        )
+        assigned = replace(task, node_id=node.id, status=status, assigned_generic=generic)
         plan.put(assigned)
         settled = self._homes.settle(assigned)
         for volume in settled:
@@ -291,11 +283,7 @@ def _has_made_room(view: View, task: Task) -> bool:
 
 def _holds(task: Task | None) -> int:
     """2 while the task counts and holds resources, 1 while it only holds them, 0 when it does neither."""
-    if task is None or not task.node_id or task.status.state < TaskState.ASSIGNED:
-        return 0
-    if not alive(task.status.state):
-        return 0
-    return 2 if task.desired_state <= TaskState.COMPLETE else 1
+    return 1 + wanted(task) if task is not None and holds_resources(task) else 0
 
 
 def _same_but_status(before: Task | None, after: Task) -> bool:

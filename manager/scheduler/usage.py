@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from manager.state import View
 from pyswarm.objects import Task, TaskState, alive, volume_name
 from pyswarm.specs import GenericResource, PortConfig
+from pyswarm.tasks import wanted
 
 HostPort = tuple[int, str, str]
 """(port, protocol, address of the node or "" for every one)."""
@@ -105,7 +106,7 @@ _Record = _Placed | _Waiting | _Failed
 
 def is_waiting(task: Task) -> bool:
     """Whether the scheduler has to find or confirm a node for the task."""
-    return task.status.state == TaskState.PENDING and task.desired_state <= TaskState.COMPLETE
+    return task.status.state == TaskState.PENDING and wanted(task)
 
 
 def _record(task: Task) -> _Record | None:
@@ -124,7 +125,7 @@ def _record(task: Task) -> _Record | None:
             reserved.memory,
             task.assigned_generic,
             host_ports(task.endpoint.ports),
-            task.desired_state <= TaskState.COMPLETE,
+            wanted(task),
             volumes_of(task) if task.desired_state == TaskState.REMOVE else (),
         )
     if state in (TaskState.FAILED, TaskState.REJECTED):
@@ -140,6 +141,14 @@ class Usage:
         self._view: View | None = None
         self._dirty: dict[str, None] = {}
         self._clear()
+
+    @classmethod
+    def of(cls, tasks: Iterable[Task]) -> Usage:
+        """What these tasks take, for who asks about one node. It follows no view."""
+        usage = cls()
+        for task in tasks:
+            usage.replace(task.id, task)
+        return usage
 
     def _clear(self) -> None:
         self._records: dict[str, _Record] = {}

@@ -73,9 +73,3 @@ def test_refuses(wanted: NetworkSpec, error: type[PyswarmError], text: str) -> N
         check_network(cluster().view, wanted, exclude=("192.168.0.0/16",))
     assert any(part in str(caught.value) for part in text.split("|"))
     assert str(caught.value).startswith("network mine")
-
-
-def test_a_network_does_not_clash_with_itself() -> None:
-    rounds = cluster()
-    check_network(rounds.view, spec(pool("10.0.0.0/24")), network_id="there")
-    check_network(rounds.view, spec(ingress=True), network_id="ingress")

@@ -244,9 +244,8 @@ def test_filter(case: Case) -> None:
     usage = Usage()
     usage.sync(rounds.view)
     [task] = tasks_of(case.service, 1)
-    own = usage.service_counts("s").get("n", 0)
     request = request_of(case.change(task), rounds.view)
-    assert reason_against(request, case.node, usage.load("n"), own) == case.reason
+    assert reason_against(request, case.node, usage) == case.reason
 
 
 def test_an_encrypted_network_needs_wireguard_where_there_are_other_nodes() -> None:
