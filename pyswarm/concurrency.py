@@ -82,6 +82,16 @@ async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | No
         return own.result() if own.done() else None
 
 
+async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
+    """Whether a wait has ended in time; None is for ever. (wait_for of Python 3.11 may swallow a cancellation.)"""
+    try:
+        async with asyncio.timeout(seconds):
+            await wait
+    except TimeoutError:
+        return False
+    return True
+
+
 async def until_terminated(work: Awaitable[None]) -> None:
     """A process's whole work: until it ends, or SIGTERM cancels it."""
     async with beside(work) as (doing,):

@@ -12,6 +12,7 @@ from manager.control.desired import StillThere, changed_service, check_free, new
 from manager.control.removal import users_of
 from manager.control.sockets import notes_on_sockets
 from manager.control.volumes import declared_anew, notes_on_volumes
+from manager.orchestrator.configs import base_name, versions
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm import validate
@@ -117,11 +118,11 @@ class Builder:
             attempt(lambda spec=config: self._deploy_file(tx, Config, spec, names))
         for service in request.services:
             attempt(lambda spec=service: _deploy_service(tx, _renamed(_off(spec, refused), names)))
-        problems += _port_problems(tx.view, [action.id for action in actions if action.kind == "service"])
-        if problems:
-            raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
         deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
         there = [service for service in deployed if service is not None]
+        problems += _port_problems(tx.view, there)
+        if problems:
+            raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
         warnings += [*notes_on_volumes(tx.view, there), *notes_on_sockets(tx.view, there)]
         if request.prune:
             actions += self._prune(tx, request, names, warnings)
@@ -130,7 +131,7 @@ class Builder:
     def _deploy_network(self, tx: Transaction, spec: NetworkSpec) -> DeployAction:
         found = tx.view.by_name(Network, spec.name)
         if found is not None and not found.pending_delete:
-            if found.spec != spec and replace(found.spec, labels=spec.labels) != spec:
+            if replace(found.spec, labels=spec.labels) != spec:
                 raise Conflict(
                     f"network {spec.name} exists with other settings, and a network cannot be changed: "
                     "remove the stack's services and the network first, or give it another name"
@@ -179,7 +180,9 @@ class Builder:
         """A secret or config of a stack: what exists with this content is used, new content becomes a new
         object, since a payload never changes."""
         kind: Kind = "secret" if cls is Secret else "config"
-        current = self._version_with(tx.view, cls, spec)
+        named = tx.view.by_name(cls, spec.name)
+        there = filter(None, (*reversed(versions(tx.view, cls, spec.name)), named))
+        current = next((each for each in there if self.content(each) == spec.data), None)
         if current is not None:
             names[kind, spec.name] = current.spec.name
             labels = _labels_of_version(spec, current)
@@ -188,21 +191,13 @@ class Builder:
             action = "unchanged" if labels == current.spec.labels else "update"
             return DeployAction(kind=kind, name=current.spec.name, id=current.id, action=action)
         name, action = spec.name, "create"
-        if tx.view.by_name(cls, spec.name) is not None:
+        if named is not None:
             name = f"{spec.name}-{_version_mark(tx.view, spec)}"
             spec = replace(spec, name=name, labels={**spec.labels, VERSION_OF_LABEL: spec.name})
             action = "update"
         made = self.secret(tx, spec) if isinstance(spec, SecretSpec) else self.config(tx, spec)
         names[kind, spec.labels.get(VERSION_OF_LABEL, spec.name)] = name
         return DeployAction(kind=kind, name=name, id=made.id, action=action)
-
-    def _version_with(
-        self, view: View, cls: type[Secret] | type[Config], spec: SecretSpec | ConfigSpec
-    ) -> Secret | Config | None:
-        for candidate in _versions(view, cls, spec.name):
-            if self.content(candidate) == spec.data:
-                return candidate
-        return None
 
     def _prune(
         self,
@@ -227,29 +222,18 @@ class Builder:
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
     """Names of all versions of the secrets or configs that a deploy names: former ones are collected once
     neither a service, nor its way back, nor a task needs them (`manager.orchestrator.configs`)."""
-    versions = [o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config))]
-    return {
-        o.spec.name for o in versions if (kind, o.spec.labels.get(VERSION_OF_LABEL, o.spec.name)) in names
-    }
+    found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
+    return {o.spec.name for o in found if (kind, base_name(o)) in names}
 
 
-def _port_problems(view: View, service_ids: Iterable[str]) -> list[str]:
+def _port_problems(view: View, services: Iterable[Service]) -> list[str]:
     problems: list[str] = []
-    for service_id in service_ids:
-        service = view.get(Service, service_id)
-        assert service is not None
+    for service in services:
         try:
             check_ports(view, service)
         except Conflict as error:
             problems.append(str(error))
     return problems
-
-
-def _versions(view: View, cls: type[Secret] | type[Config], name: str) -> list[Secret | Config]:
-    """All versions of a stack's secret or config, the newest first."""
-    everything = view.secrets() if cls is Secret else view.configs()
-    found = [o for o in everything if name in (o.spec.name, o.spec.labels.get(VERSION_OF_LABEL))]
-    return sorted(found, key=lambda o: (-o.meta.created_at, o.id))
 
 
 def _labels_of_version(spec: SecretSpec | ConfigSpec, version: Secret | Config) -> Mapping[str, str]:

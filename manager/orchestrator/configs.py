@@ -8,10 +8,13 @@ A stack whose file changed gets a new version of the object, under a name of its
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from typing import TypeVar
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Config, Secret, Service, Task, alive
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
+
+_File = TypeVar("_File", bound=Secret | Config)
 
 
 class VersionCollector:
@@ -62,20 +65,26 @@ def _references(service: Service) -> list[Key]:
     return [*_of_spec(service.spec), *_of_spec(service.previous_spec)]
 
 
-def _base_name(obj: Secret | Config) -> str:
+def base_name(obj: Secret | Config) -> str:
+    """What it is a version of; the first one has that name itself."""
     return obj.spec.labels.get(VERSION_OF_LABEL, obj.spec.name)
 
 
-def _versions(view: View, obj: Secret | Config) -> list[Secret | Config]:
-    everything = view.secrets() if isinstance(obj, Secret) else view.configs()
-    stack, name = obj.spec.labels.get(STACK_LABEL), _base_name(obj)
-    return [o for o in everything if _base_name(o) == name and o.spec.labels.get(STACK_LABEL) == stack]
+def versions(view: View, kind: type[_File], name: str) -> list[_File]:
+    """All that are versions of this name, the oldest first."""
+    return sorted((o for o in view.all(kind) if base_name(o) == name), key=lambda o: o.meta.created_at)
+
+
+def _in_its_stack(view: View, obj: Secret | Config) -> list[Secret | Config]:
+    """Its versions, itself among them."""
+    stack = obj.spec.labels.get(STACK_LABEL)
+    return [o for o in versions(view, type(obj), base_name(obj)) if o.spec.labels.get(STACK_LABEL) == stack]
 
 
 def _siblings(view: View, obj: Secret | Config) -> list[Key]:
     if VERSION_OF_LABEL not in obj.spec.labels:
         return []
-    return [_key(other) for other in _versions(view, obj) if other.id != obj.id]
+    return [_key(other) for other in _in_its_stack(view, obj) if other.id != obj.id]
 
 
 def _superseded(view: View, obj: Secret | Config) -> bool:
@@ -83,7 +92,7 @@ def _superseded(view: View, obj: Secret | Config) -> bool:
     if STACK_LABEL not in obj.spec.labels:
         return False
     age = (obj.meta.created_at, obj.id)
-    return any((other.meta.created_at, other.id) > age for other in _versions(view, obj))
+    return any((other.meta.created_at, other.id) > age for other in _in_its_stack(view, obj))
 
 
 def in_use(view: View, obj: Secret | Config) -> bool:

@@ -7,12 +7,13 @@ never two that write. What the former home has stays there: see `node_agent.volu
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
+from manager.orchestrator.configs import versions
 from manager.orchestrator.moves import refuges, together, users
 from manager.scheduler.filters import node_reason
-from manager.scheduler.homes import leaving
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeCopy
@@ -36,6 +37,19 @@ class Due:
     node_id: str
     known: str = ""
     """The pass that the node has already."""
+
+
+@dataclass(slots=True)
+class Agenda:
+    """What one look at the volumes has found."""
+
+    copies: list[Due] = field(default_factory=list[Due])
+    misreported: list[Volume] = field(default_factory=list[Volume])
+    """Records that do not say `too_few`, as they should be."""
+    next_look: float = math.inf
+
+    def look_at(self, when: float) -> None:
+        self.next_look = min(self.next_look, when)
 
 
 class VolumeFailover:
@@ -114,30 +128,30 @@ def started_from_copy(volume: Volume, node_id: str) -> Volume:
     )
 
 
-def due(view: View, now: float) -> tuple[Sequence[Due], float]:
-    """The copies to be made now, and when the next one is due (infinity for never)."""
-    found: list[Due] = []
-    soonest = float("inf")
+def due(view: View, now: float) -> Agenda:
+    """What is to be done about the copies of all volumes."""
+    agenda = Agenda()
     for volume in view.volumes():
-        home = view.get(Node, volume.node_id) if volume.spec.copies > 1 else None
-        if home is None or home.status.state != NodeState.READY or volume.move is not None or leaving(volume):
+        if volume.spec.copies <= 1 or volume.move is not None:
+            continue
+        nodes = wanted_on(view, volume)
+        if (trouble := _trouble(volume, nodes)) != volume.copy_trouble:
+            agenda.misreported.append(replace(volume, copy_trouble=trouble))
+        if nodes is None or not view.is_ready(volume.node_id):
             continue
         if _beginning(view, volume):
-            soonest = min(soonest, now + BEGINNING)
+            agenda.look_at(now + BEGINNING)
             continue
-        every = volume.spec.every or COPY_EVERY
-        if volume.copy_trouble.endswith(_NO_NODE):  # any task that ends may make room
-            soonest = min(soonest, now + pause(volume))
-        for node_id in wanted_on(view, volume, home):
+        if len(nodes) < volume.spec.copies - 1:  # any task that ends may make room
+            agenda.look_at(now + pause(volume))
+        for node_id in nodes:
             copy = copy_on(volume, node_id)
-            when = copy.at + every if copy is not None else 0.0
+            when = copy.at + (volume.spec.every or COPY_EVERY) if copy is not None else 0.0
             if when <= now:
-                found.append(
-                    Due(volume=volume, node_id=node_id, known=copy.known if copy is not None else "")
-                )
+                agenda.copies.append(Due(volume=volume, node_id=node_id, known=copy.known if copy else ""))
             else:
-                soonest = min(soonest, when)
-    return found, soonest
+                agenda.look_at(when)
+    return agenda
 
 
 def _beginning(view: View, volume: Volume) -> bool:
@@ -155,13 +169,13 @@ def pause(volume: Volume) -> float:
 def backups_due(view: View, now: float) -> tuple[Sequence[Volume], float]:
     """The volumes to be backed up now, and when the next one is due (infinity for never)."""
     found: list[Volume] = []
-    soonest = float("inf")
+    soonest = math.inf
     for volume in view.volumes():
         backup, done = volume.spec.backup, volume.backups
         if backup is None or not view.is_ready(volume.node_id) or volume.move is not None:
             continue
         every = min(backup.every, RETRY_BACKUP) if done.trouble else backup.every
-        when = done.tried + every if backup.every else float("inf")
+        when = done.tried + every if backup.every else math.inf
         if done.asked > done.tried or when <= now:
             found.append(volume)
         else:
@@ -169,8 +183,12 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Volume], float]:
     return found, soonest
 
 
-def wanted_on(view: View, volume: Volume, home: Node) -> Sequence[str]:
-    """The nodes that are to have copies: where one is already, if it can go on from there, then others."""
+def wanted_on(view: View, volume: Volume) -> Sequence[str] | None:
+    """The nodes that are to have copies: where one is already, if it can go on from there, then others. None for a
+    volume that is to have none, or has no home."""
+    home = view.get(Node, volume.node_id)
+    if home is None or volume.spec.copies <= 1:
+        return None
     able = [
         node.id for node in refuges(view, together(view, volume), home) if not _in_use(view, volume, node)
     ]
@@ -185,25 +203,26 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
 
 def too_few(view: View, volume: Volume) -> str:
     """Why a volume has fewer copies than it should, or old ones; "" when all is well."""
-    home = view.get(Node, volume.node_id) if volume.spec.copies > 1 else None
-    if home is None:
+    return _trouble(volume, wanted_on(view, volume))
+
+
+def _trouble(volume: Volume, nodes: Sequence[str] | None) -> str:
+    if nodes is None:
         return ""
-    missing = volume.spec.copies - 1 - len(wanted_on(view, volume, home))
-    if missing > 0:
+    if missing := volume.spec.copies - 1 - len(nodes):
         return f"{missing} of its copies {'is' if missing == 1 else 'are'} {_NO_NODE}"
-    return "" if volume.copy_trouble.endswith(_NO_NODE) else volume.copy_trouble
+    return "" if _says_missing(volume) else volume.copy_trouble
 
 
-def misreported(view: View) -> Sequence[Volume]:
-    """The volumes whose records do not say `too_few`, as they should be."""
-    found = ((v, too_few(view, v)) for v in view.volumes() if v.spec.copies > 1 and v.move is None)
-    return [replace(volume, copy_trouble=lack) for volume, lack in found if lack != volume.copy_trouble]
+def _says_missing(volume: Volume) -> bool:
+    """The record has one field for why there are too few copies, and for why the last one came to nothing."""
+    return volume.copy_trouble.endswith(_NO_NODE)
 
 
 def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
     """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
-    lack = volume.copy_trouble if volume.copy_trouble.endswith(_NO_NODE) else ""
+    lack = volume.copy_trouble if _says_missing(volume) else ""
     return replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)], copy_trouble=lack)
 
 
@@ -213,13 +232,15 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     if backup is None:
         return None
-    own = [each for each in view.secrets() if stack and each.spec.labels.get(STACK_LABEL) == stack]
-    own.sort(key=lambda each: each.meta.created_at)
-    newest = {each.spec.labels.get(VERSION_OF_LABEL, each.spec.name): each for each in own}
     named = view.by_name(Secret, backup.secret)
-    if named is not None and STACK_LABEL not in named.spec.labels:
+    if not stack or (named is not None and STACK_LABEL not in named.spec.labels):
         return named
-    return newest.get(backup.secret) or newest.get(f"{stack}_{backup.secret}") or named
+    for name in (backup.secret, f"{stack}_{backup.secret}"):
+        if own := [
+            each for each in versions(view, Secret, name) if each.spec.labels.get(STACK_LABEL) == stack
+        ]:
+            return own[-1]
+    return named
 
 
 def meant_for_backups(secret: Secret, volume: Volume) -> bool:

@@ -125,11 +125,7 @@ class Copy:
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
         """Make the copy one of a moment, while the volume is in use: those who have it stand still for that."""
         await self._bring(number, since, still_of(spec))
-        ours, theirs = await asyncio.gather(
-            self._ask(self.source, DigestVolume(name=self.name, of=number)),
-            self._ask(self._target, DigestVolume(name=self.name, arriving=True, links=False)),
-        )
-        if ours != theirs:
+        if not await self._alike(DigestVolume(name=self.name, of=number), links=False):
             raise Conflict(
                 "the copy is not like the volume: something wrote to it that no container here has"
             )
@@ -161,9 +157,12 @@ class Copy:
     async def complete(self, *, links: bool = True) -> bool:
         """Whether both ends have the same files. A copy that grew out of a former one shares files with that, so that
         the number of their `links` tells nothing."""
+        return await self._alike(DigestVolume(name=self.name, links=links), links=links)
+
+    async def _alike(self, of_source: DigestVolume, *, links: bool) -> bool:
+        arrived = DigestVolume(name=self.name, arriving=True, links=links)
         ours, theirs = await asyncio.gather(
-            self._ask(self.source, DigestVolume(name=self.name, links=links)),
-            self._ask(self._target, DigestVolume(name=self.name, arriving=True, links=links)),
+            self._ask(self.source, of_source), self._ask(self._target, arrived)
         )
         return ours == theirs
 

@@ -11,12 +11,14 @@ import logging
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 
-from manager.orchestrator.copies import Due, backups_due, due, misreported, pause, with_copy
+from manager.orchestrator.copies import Due, backups_due, due, pause, with_copy
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume
 from manager.volumes.work import VolumeWork
+from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, Volume, VolumeCopy
 
@@ -41,29 +43,28 @@ class VolumeKeeper(VolumeWork):
         async with asyncio.TaskGroup() as group:
             while True:
                 self._news.clear()
-                await self._report_lacks()
-                now = self._clock.now()
-                found, next_copy = await self._controller.read(lambda view, now=now: due(view, now))
-                backups, next_backup = await self._controller.read(
-                    lambda view, now=now: backups_due(view, now)
-                )
-                for volume in backups:
-                    if volume.id not in self._working:
-                        self._start(group, volume, self._back_up(volume))
-                for each in found:
-                    id = each.volume.id
-                    if (when := self._not_before.get(id, 0.0)) > now:
-                        next_copy = min(next_copy, when)
-                    elif id not in self._working:
-                        self._start(group, each.volume, self._copy(each))
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(min(LOOK, max(min(next_copy, next_backup) - now, 0.1))):
-                        await self._news.wait()
+                seconds = await self._look(group)
+                await within(min(LOOK, max(seconds, 0.1)), self._news.wait())
 
-    async def _report_lacks(self) -> None:
-        if await self._controller.read(misreported):
-            with suppress(Conflict, Unavailable):  # the next look does it
-                await self._controller.submit(lambda tx: [tx.put(each) for each in misreported(tx.view)])
+    async def _look(self, group: asyncio.TaskGroup) -> float:
+        """Start what is due; returns the seconds until more is."""
+        now = self._clock.now()
+        agenda, (backups, next_backup) = await self._controller.read(
+            lambda view: (due(view, now), backups_due(view, now))
+        )
+        for volume in agenda.misreported:
+            await self._note(volume, partial(replace, copy_trouble=volume.copy_trouble))
+        if agenda.misreported:
+            return 0.0  # meanwhile a volume may have begun to move
+        for volume in backups:
+            if volume.id not in self._working:
+                self._start(group, volume, self._back_up(volume))
+        for each in agenda.copies:
+            if (when := self._not_before.get(each.volume.id, 0.0)) > now:
+                agenda.look_at(when)
+            elif each.volume.id not in self._working:
+                self._start(group, each.volume, self._copy(each))
+        return min(agenda.next_look, next_backup) - now
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
@@ -88,7 +89,7 @@ class VolumeKeeper(VolumeWork):
             reason = await self._controller.read(lambda view, error=error: _with_names(view, error))
             log.warning("volume %s cannot be copied: %s", volume.spec.name, reason)
             self._not_before[volume.id] = self._clock.now() + pause(volume)
-            await self._note(volume, lambda now: replace(now, copy_trouble=reason))
+            await self._note(volume, partial(replace, copy_trouble=reason))
 
     async def _back_up(self, volume: Volume) -> None:
         began = self._clock.now()

@@ -21,8 +21,8 @@ def _stage(*lines: str) -> Stage:
 
 
 def _due(stage: Stage) -> tuple[list[str], float]:
-    found, soonest = due(stage.view, stage.now)
-    return [each.node_id for each in found], soonest
+    agenda = due(stage.view, stage.now)
+    return [each.node_id for each in agenda.copies], agenda.next_look
 
 
 def test_copies_are_made_where_services_can_go_on() -> None:
@@ -33,7 +33,7 @@ def test_copies_are_made_where_services_can_go_on() -> None:
     stage.do("tick 5m")
     assert _due(stage)[0] == ["n3"]
     stage.do("availability n3 drain")
-    assert _due(stage) == ([], float("inf"))
+    assert _due(stage) == ([], stage.now + 60)  # any task that ends may make room
     volume = stage.view.by_name(Volume, "data")
     assert volume is not None
     assert too_few(stage.view, volume) == "1 of its copies is missing: no other node can take its services"
@@ -63,7 +63,7 @@ def test_a_node_whose_tasks_have_their_own_gets_no_copy() -> None:
 
 def test_a_slots_own_volume_is_copied_like_the_volume_that_it_stands_for() -> None:
     stage = _stage("volume data copies=2", "create db image=a:1 volume=data replicas=2 volumes_per_slot=true")
-    found, _ = due(stage.view, stage.now)
+    found = due(stage.view, stage.now).copies
     assert sorted(each.volume.spec.name for each in found) == ["data.1", "data.2"]
 
 
