@@ -15,7 +15,6 @@ whole in the first.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -24,9 +23,10 @@ from typing import Any, Generic, TypeVar
 
 from manager.planner import Planner, Transaction
 from manager.state import Changed, Reconciler, State, View
-from manager.store import Change, Delete, Deposed, Fence, Put, StaleWrite, Store
+from manager.store import NOT_LEADING, Change, Delete, Deposed, Fence, Put, StaleWrite, Store
 from manager.store.layout import CommitTooLarge
 from pyswarm.clock import Clock
+from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Kind, Object, kind_of
 from pyswarm.wire import with_version
@@ -36,7 +36,6 @@ T = TypeVar("T")
 
 MAX_CHANGES = 2_000
 """Objects in one transaction; a larger round is committed in this many at a time, requests first."""
-NOT_LEADING = "this manager does not lead any more: ask again"
 LOST_MEANWHILE = "this manager lost the lead while the write was on its way: look whether it happened"
 SHORT_ROUND, LONGEST_BREATH = 0.005, 0.2
 """Seconds: a round that kept the process busy for longer than the first is followed by a pause as long as itself,
@@ -98,7 +97,8 @@ class Controller:
         self._inbox: deque[_Request[Any]] = deque()
         self._wakeup = asyncio.Event()
         self._observers: list[Observer] = []
-        self._readers: list[asyncio.Future[None]] = []
+        self._settled = asyncio.Event()
+        """Set, and replaced, when questions that were held back may be answered."""
         self._in_round = False
         self._closed = False
         self._reload_needed = True
@@ -124,9 +124,7 @@ class Controller:
         more than that, and after a commit of unknown outcome perhaps less: so the question waits until that
         is settled. Raises Deposed once this manager does not lead any more."""
         while (self._in_round or self._reload_needed) and not self._closed:
-            settled: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            self._readers.append(settled)
-            await settled
+            await self._settled.wait()
         if self._closed:
             raise Deposed(NOT_LEADING)
         return question(self.state.view)
@@ -193,17 +191,13 @@ class Controller:
             self._answer_readers()
 
     def _answer_readers(self) -> None:
-        readers, self._readers = self._readers, []
-        for reader in readers:
-            if not reader.done():
-                reader.set_result(None)
+        settled, self._settled = self._settled, asyncio.Event()
+        settled.set()
 
     async def _wait(self) -> None:
         due = self._planner.timers.next()
         timeout = LONGEST_WAIT if due is None else min(max(0.0, due - self._clock.now()), LONGEST_WAIT)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout):  # wait_for of Python 3.11 may swallow a cancellation
-                await self._wakeup.wait()
+        await within(timeout, self._wakeup.wait())
         self._wakeup.clear()
 
     async def _reload(self) -> None:

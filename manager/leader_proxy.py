@@ -17,7 +17,7 @@ from typing import Any, cast
 from manager.control import query
 from manager.control.service import ManagerInfo
 from manager.raft.liveness import Sign, probe
-from manager.store import Deposed
+from manager.store import NOT_LEADING, Deposed
 from pyswarm.api import (
     METHODS,
     GetRequest,
@@ -28,7 +28,7 @@ from pyswarm.api import (
     RotateRequest,
     UnlockKeyRequest,
 )
-from pyswarm.concurrency import Background, beside, until_cut, until_first
+from pyswarm.concurrency import Background, beside, until_cut, until_first, within
 from pyswarm.errors import Unavailable
 from pyswarm.rpc import Peer, Stub, snake
 
@@ -38,7 +38,6 @@ NO_LEADER = (
     "the managers have no leader: more than half of them must be up and reach each other; "
     "if they are lost for good, run `pyswarm init --force-new-cluster` on one that is left"
 )
-LEAD_LOST = "this manager does not lead any more: ask again"
 LEADER_GONE = (
     "the leading manager was lost before it answered, so it is not known whether it did what was asked: look, and "
     "ask again"
@@ -140,7 +139,7 @@ class LeaderProxy:
     async def _target(self, method: Method, peer: Peer) -> object | None:
         """The local handler, or None when the call is to be forwarded."""
         if not self._known.is_set():
-            await _within(ELECTION_WAIT, self._known)
+            await within(ELECTION_WAIT, self._known.wait())
         if self._handler is not None:
             return self._handler
         if self._address is None:
@@ -168,7 +167,7 @@ class LeaderProxy:
                 except Unavailable as error:
                     if handler is not None or await asyncio.to_thread(probe, address or "") is Sign.ANSWERED:
                         raise
-                    if not _reads(method, request) or not await _within(ELECTION_WAIT, moved):
+                    if not _reads(method, request) or not await within(ELECTION_WAIT, moved.wait()):
                         raise Unavailable(
                             f"manager {address}, which led, does not answer ({error}): {NO_LEADER}"
                         ) from None
@@ -178,7 +177,7 @@ class LeaderProxy:
     async def _changed(self, handler: object | None) -> None:
         """Until `handler` is not the leader's any more, which it has just found out itself, or for a while."""
         if handler is not None and self._handler is handler:
-            await _within(ELECTION_WAIT, self._gone)
+            await within(ELECTION_WAIT, self._gone.wait())
 
     async def _hand_on(self, method: Method, request: object, peer: Peer) -> Any:
         """The leader's answer. Raises _Moved when it leads no more before it has answered."""
@@ -247,15 +246,7 @@ class LeaderProxy:
 
 
 def _lost() -> Unavailable:
-    return Unavailable(LEAD_LOST)
-
-
-async def _within(seconds: float, event: asyncio.Event) -> bool:
-    """Whether something happens in time. (wait_for of Python 3.11 may swallow a cancellation.)"""
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
-            await event.wait()
-    return event.is_set()
+    return Unavailable(NOT_LEADING)
 
 
 def _reads(method: Method, request: object) -> bool:

@@ -48,7 +48,7 @@ from manager.store.schema import refuse_newer
 from pyswarm import __version__, nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import apart
+from pyswarm.concurrency import apart, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.limits import keep_threads_at_fork, outlive_lack_of_threads, raise_file_limit
 from pyswarm.local_socket import LocalSocket
@@ -338,13 +338,9 @@ class Manager:
         async with asyncio.timeout(TURN_WAIT * 4):
             turns = EtcdStore(self._store.client, TURN)
             async with turns.campaign(self._address):
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(TURN_WAIT):
-                        await self._all_up()
+                await within(TURN_WAIT, self._all_up())
                 await self._etcd.restart()
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(TURN_WAIT):
-                        await self._all_up()
+                await within(TURN_WAIT, self._all_up())
 
     async def _all_up(self) -> None:
         while True:

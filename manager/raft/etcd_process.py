@@ -28,6 +28,7 @@ from manager.raft.etcd_trouble import PeersSilent, damaged, diagnose
 from manager.raft.versions import Version, check_data, check_version, parse_version, shown
 from manager.store.etcd_client import STATUS, EtcdClient, Tls
 from manager.store.etcd_pb import rpc_pb2 as pb
+from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
 from pyswarm.nodeconfig import write_private
 from pyswarm.pki import KeyPair, revocation_list
@@ -82,7 +83,7 @@ class EtcdProcess:
         """The root CAs (PEM) that it trusts: it reads them when it is started."""
         self._program: tuple[str, Version] | None = None
         self._process: asyncio.subprocess.Process | None = None
-        self._spawning: asyncio.Task[None] | None = None
+        self._spawning = asyncio.Lock()
         self._started_at = 0.0
         self._log_start = 0
         self._lock: int | None = None
@@ -152,11 +153,10 @@ class EtcdProcess:
     async def stop(self) -> None:
         """End it: gracefully, after 3 seconds by force. Harmless when it does not run."""
         self._stopping = True
-        if self._spawning is not None:
-            await asyncio.gather(self._spawning, return_exceptions=True)
-        process, self._process = self._process, None
+        async with self._spawning:
+            process, self._process = self._process, None
         if process is not None and process.returncode is None:
-            await asyncio.shield(_end(process))
+            await unbroken(_end(process))
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None
@@ -173,7 +173,7 @@ class EtcdProcess:
         process = self._process
         if process is None or self._stopping:
             return
-        await asyncio.shield(_end(process))
+        await unbroken(_end(process))
         deadline = asyncio.get_running_loop().time() + _RESTART_WAIT
         async with self._client() as client:
             while asyncio.get_running_loop().time() < deadline and not self._stopping:
@@ -266,8 +266,8 @@ class EtcdProcess:
     async def _launch(self, force_new_cluster: bool) -> None:
         """Start the child. Who is cancelled meanwhile leaves no child that nobody knows of: `stop` waits
         for it."""
-        self._spawning = asyncio.get_running_loop().create_task(self._spawn(force_new_cluster))
-        await asyncio.shield(self._spawning)
+        async with self._spawning:
+            await unbroken(self._spawn(force_new_cluster))
 
     async def _spawn(self, force_new_cluster: bool) -> None:
         assert self._program is not None and self._lock is not None
@@ -336,10 +336,8 @@ class EtcdProcess:
         """Until the child ends; looks after its log meanwhile."""
         while (process := self._process) is not None:
             self._turn_log()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_STEADY):
-                    await process.wait()
-                    return
+            if await within(_STEADY, process.wait()):
+                return
             self.trouble = ""
 
     def _new_log(self) -> str:
@@ -378,13 +376,9 @@ async def _end(process: asyncio.subprocess.Process) -> None:
     for how in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError):
             process.send_signal(how)
-        # A stopped process takes a SIGTERM only once it is continued.
-        with contextlib.suppress(ProcessLookupError):
-            process.send_signal(signal.SIGCONT)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_STOP_WAIT):
-                await process.wait()
-                return
+            process.send_signal(signal.SIGCONT)  # a stopped process takes a SIGTERM only once it is continued
+        if await within(_STOP_WAIT, process.wait()):
+            return
 
 
 def _write_changed(path: Path, data: bytes) -> None:

@@ -31,6 +31,7 @@ from manager.store.etcd_client import (
 )
 from manager.store.etcd_pb import rpc_pb2 as pb
 from pyswarm.clock import in_step
+from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 
 log = logging.getLogger(__name__)
@@ -140,9 +141,7 @@ class Membership:
                     pause = None
             except Unavailable as error:
                 log.debug("the managers' addresses are not known: %s", error)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(pause):
-                    await self._changed.wait()
+            await within(pause, self._changed.wait())
 
     async def find(self, member: str) -> MemberState:
         """By id or name. Raises NotFound."""

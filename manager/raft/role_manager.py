@@ -7,7 +7,6 @@ caught up, and takes out those whose nodes were demoted or removed.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from urllib.parse import urlsplit
@@ -29,6 +28,7 @@ from manager.raft.roles import (
 from manager.raft.versions import check_group
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse, RaftMember
 from pyswarm.clock import Clock
+from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Node
 from pyswarm.rpc import Peer
@@ -161,9 +161,7 @@ class RoleManager:
             finally:
                 looked, self._looked = self._looked, asyncio.Event()
                 looked.set()
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(pause):
-                    await self._news.wait()
+            await within(pause, self._news.wait())
 
     async def _tend(self, records: Sequence[Node]) -> float:
         """One look, and at most one change; returns when to look again (seconds)."""

@@ -22,6 +22,8 @@ from typing import Protocol
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Kind, Object
 
+NOT_LEADING = "this manager does not lead any more: ask again"
+
 
 @dataclass(frozen=True, slots=True)
 class Put:
@@ -96,12 +98,6 @@ UntilGone = Callable[[str], Awaitable[None]]
 class Records(Protocol):
     """The part of a store that reads and writes single objects."""
 
-    async def list(self, kind: Kind | None = None) -> Listing: ...
-    async def get(self, kind: Kind, id: str) -> Object | None: ...
-    async def commit(self, changes: Sequence[Change], fence: Fence | None = None) -> int: ...
-
-
-class Store(Records, Protocol):
     async def list(self, kind: Kind | None = None) -> Listing:
         """Every object (of the kind), read at one revision."""
         ...
@@ -113,6 +109,8 @@ class Store(Records, Protocol):
         (nothing is known of the outcome after a time-out: read again)."""
         ...
 
+
+class Store(Records, Protocol):
     def watch(
         self, after: int, kind: Kind | None = None
     ) -> AbstractAsyncContextManager[AsyncIterator[Batch]]:

@@ -12,6 +12,7 @@ from typing import Protocol
 from google.protobuf.message import DecodeError
 
 from manager.store import (
+    NOT_LEADING,
     Batch,
     Change,
     Compacted,
@@ -40,7 +41,7 @@ from manager.store.layout import (
     stale,
     successor,
 )
-from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.concurrency import Background, SingleFlight, beside, unbroken, until_first, within
 from pyswarm.errors import Fatal, NotFound, Unavailable
 from pyswarm.objects import Kind, Object, unique_name
 from pyswarm.wire import decode, encode
@@ -476,18 +477,13 @@ class EtcdStore:
         """That the fence holds now, which a majority of the members answers for."""
         found = (await self._client.read(pb.RangeRequest(key=fence.key.encode(), keys_only=True))).kvs
         if not found or found[0].create_revision != fence.create_revision:
-            raise Deposed("this manager does not lead any more: ask again")
+            raise Deposed(NOT_LEADING)
 
     async def _revoke(self, lease: int) -> None:
         """Give the lease back at once; if that fails, remember it for the next campaign."""
         self._abandoned.add(lease)
-        revoking = asyncio.ensure_future(self._revoke_abandoned(timeout=1.0))
-        try:
-            with contextlib.suppress(Unavailable):
-                await asyncio.shield(revoking)
-        except asyncio.CancelledError:
-            await asyncio.gather(revoking, return_exceptions=True)
-            raise
+        with contextlib.suppress(Unavailable):
+            await unbroken(self._revoke_abandoned(timeout=1.0))
 
     async def _revoke_abandoned(self, timeout: float | None = None) -> None:
         for lease in sorted(self._abandoned):
@@ -599,9 +595,7 @@ class _Lease:
 
     async def next_wish(self, last: float, timeout: float) -> float:
         """The next wish that is not met, or the last one again after `timeout` seconds."""
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout):
-                await self._wished.wait()
+        await within(timeout, self._wished.wait())
         return last if self._wish is None else self._wish[0]
 
     def met(self, silence: float) -> None:
@@ -650,10 +644,10 @@ class _EtcdLeadership:
         self.one_member = client.one_member
         self._lease = lease
         self._confirm = confirm
-        self._asked: asyncio.Task[None] | None = None
-        """The question that is on its way."""
-        self._next: asyncio.Task[None] | None = None
-        """The one to be put when that is answered."""
+        self._questions = SingleFlight[int, None]()
+        """By how many were put before each."""
+        self._put = 0
+        self._turn = asyncio.Lock()
 
     async def lost(self) -> None:
         await self._lease.lost.wait()
@@ -662,13 +656,9 @@ class _EtcdLeadership:
         await self._lease.wish(silence)
 
     async def confirm(self) -> None:
-        if self._next is None:
-            self._next = asyncio.get_running_loop().create_task(self._ask_after(self._asked))
-            self._next.add_done_callback(lambda task: task.cancelled() or task.exception())
-        await asyncio.shield(self._next)
+        await self._questions.do(self._put, self._ask)
 
-    async def _ask_after(self, asked: asyncio.Task[None] | None) -> None:
-        if asked is not None:
-            await asyncio.wait({asked})
-        self._asked, self._next = self._next, None
-        await self._confirm(self.fence)
+    async def _ask(self) -> None:
+        async with self._turn:
+            self._put += 1
+            await self._confirm(self.fence)

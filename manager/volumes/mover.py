@@ -11,7 +11,7 @@ import contextlib
 import logging
 import math
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from manager.orchestrator.copies import copy_on
 from manager.orchestrator.moves import users
@@ -19,6 +19,7 @@ from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume
 from manager.volumes.work import VolumeWork
+from pyswarm.concurrency import Background
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
 
@@ -31,8 +32,12 @@ RETRY = 2.0
 """Seconds before a pass that broke off is made again."""
 
 
+@dataclass(eq=False)
 class VolumeMover(VolumeWork):
     """Copies volumes for as long as this manager leads."""
+
+    _clearing: Background = field(init=False, default_factory=Background)
+    """What is removed where it is not needed any more."""
 
     async def run(self) -> None:
         """Find what is to be copied, at once and whenever a volume changes."""

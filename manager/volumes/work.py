@@ -10,7 +10,6 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.volumes.copy import Locks
 from pyswarm.clock import Clock, IdSource
-from pyswarm.concurrency import Background
 from pyswarm.objects import Volume
 
 AT_ONCE = 2
@@ -32,8 +31,6 @@ class VolumeWork:
     _working: dict[str, asyncio.Task[None]] = field(
         init=False, default_factory=dict[str, "asyncio.Task[None]"]
     )
-    _clearing: Background = field(init=False, default_factory=Background)
-    """What is removed where it is not needed any more."""
 
     def _start(self, group: asyncio.TaskGroup, volume: Volume, work: Coroutine[None, None, None]) -> None:
         """The volume is free for other work when this has ended, also if it is cancelled before it begins."""
