@@ -89,14 +89,14 @@ def _passphrase(file: Path) -> str:
 
 
 async def _saved(config: NodeConfig, file: Path, passphrase: str) -> int:
-    from manager.keys.identity import etcd_tls
+    from manager.keys.identity import node_tls
     from manager.raft.voting import etcd_config
     from manager.store import backup
     from manager.store.etcd import EtcdStore
     from pyswarm.clock import SystemClock
 
     sealer = await _sealer(config)
-    store = EtcdStore.connect([etcd_config(config).local_endpoint], etcd_tls(config), seal=sealer)
+    store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
     try:
         taken = await backup.take(store, SystemClock().now(), sealer.keys)
     finally:

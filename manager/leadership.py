@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -34,7 +34,7 @@ from manager.raft.liveness import answering
 from manager.raft.membership import Membership
 from manager.raft.role_manager import Resign, RoleManager
 from manager.scheduler.scheduler import Scheduler
-from manager.state import Changed, Reconciler, State, View
+from manager.state import Changed, State, View
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, StaleWrite, Store
 from manager.volumes.copy import Locks
 from manager.volumes.keeper import VolumeKeeper
@@ -65,10 +65,8 @@ class LeaderContext:
     info: ManagerInfo
     excluded_subnets: Sequence[str]
     """Subnets of the machine that networks must not take."""
-    control: LeaderProxy
-    dispatcher: LeaderProxy
-    ca: LeaderProxy
-    raft: LeaderProxy
+    proxies: Mapping[str, LeaderProxy]
+    """By the name of their service."""
     membership: Membership
     """The managers' Raft group."""
     docker_socket: Path
@@ -115,13 +113,16 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     Raises what made leading impossible."""
     resigned = False
     meter = Meter()
-    rooms = (*reconcilers(meter), Allocator(context.excluded_subnets), Scheduler())
-    rooms = tuple(timed(room, {"plan": _span(room)}) for room in rooms)
+    deciding = (
+        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(meter)),
+        timed(Allocator(context.excluded_subnets), {"plan": "allocation"}),
+        timed(Scheduler(), {"plan": "scheduling"}),
+    )
     store = timed(context.store, {"commit": "store"})
     controller = Controller(
         store,
         State(context.ids),
-        rooms,
+        deciding,
         context.clock,
         leadership.fence,
         leadership.confirm,
@@ -166,10 +167,14 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                 )
             group.create_task(roles.run())
             controller.observe(lambda revision, changes: _roles_noticed(roles, changes))
-            context.dispatcher.leader_is_self(dispatcher)
-            context.control.leader_is_self(Guard(control, controller, context.clock))
-            context.ca.leader_is_self(ca)
-            context.raft.leader_is_self(roles)
+            guard = Guard(control, controller, context.clock)
+            for name, handler in {
+                "Dispatcher": dispatcher,
+                "Control": guard,
+                "CA": ca,
+                "Raft": roles,
+            }.items():
+                context.proxies[name].leader_is_self(handler)
             log.info("this manager leads")
             await leadership.lost()
             raise Deposed("the lease on the lead ran out")
@@ -179,19 +184,9 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         log.info("this manager gives up the lead: its node is not to be a manager any more")
         resigned = True
     finally:
-        for proxy in (context.dispatcher, context.control, context.ca, context.raft):
+        for proxy in context.proxies.values():
             proxy.resigned()
     return resigned
-
-
-def _span(room: Reconciler) -> str:
-    return (
-        "scheduling"
-        if isinstance(room, Scheduler)
-        else "allocation"
-        if isinstance(room, Allocator)
-        else "orchestration"
-    )
 
 
 def _info_of_leader(info: ManagerInfo, controller: Controller) -> ManagerInfo:

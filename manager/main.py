@@ -26,9 +26,9 @@ from manager.control.service import ManagerInfo
 from manager.engine_sockets import EngineSockets
 from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl
-from manager.keys.identity import CERTIFICATE_CHECK, api_tls, etcd_tls, follow_certificate, served_certificate
+from manager.keys.identity import CERTIFICATE_CHECK, follow_certificate, node_tls, served_certificate
 from manager.keys.lock import Vault
-from manager.keys.locked import NotLocked, VaultService, unlocked
+from manager.keys.locked import NotLocked, VaultService, inner_socket, local_server, unlocked
 from manager.keys.sealer import Sealer
 from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy
@@ -39,10 +39,10 @@ from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.etcd_trouble import MemberRemoved
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
+from manager.raft.versions import shown
 from manager.raft.voting import ask, etcd_config, has_others, joined, others
 from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
-from manager.store.etcd_client import Tls
 from manager.store.layout import in_parts
 from manager.store.schema import refuse_newer
 from pyswarm import __version__, nodeconfig, supervisor, telemetry, tmpfs
@@ -58,11 +58,11 @@ from pyswarm.revision import SharedRevision
 from pyswarm.rpc import (
     JOIN_OPTIONS,
     SERVER_OPTIONS,
+    TLS,
     Peer,
     Stub,
     add_service,
     channel,
-    identify_local,
     identify_tls,
 )
 from pyswarm.spans import write_on_signal
@@ -90,15 +90,17 @@ class Manager:
         self._vault = vault
         self._sealer = sealer
         self._authority = Authority(sealer, self._clock, Cfssl(config.certs))
-        self._etcd = etcd or EtcdProcess(etcd_config(config), etcd_tls(config))
+        self._etcd = etcd or EtcdProcess(etcd_config(config), node_tls(config))
         self._store = EtcdStore.connect([self._etcd.config.local_endpoint], self._etcd.tls, seal=self._sealer)
         self._membership = Membership(self._store.client)
         self._revision = SharedRevision()
         self._revoked: frozenset[str] = frozenset()
-        self._control = LeaderProxy("Control", self._connect, self._info(), lambda: self._etcd.trouble)
-        self._dispatcher = LeaderProxy("Dispatcher", None)
-        self._ca = LeaderProxy("CA", self._connect)
-        self._raft = LeaderProxy("Raft", self._connect)
+        self._proxies = {
+            "Control": LeaderProxy("Control", self._connect, self._info(), lambda: self._etcd.trouble),
+            "Dispatcher": LeaderProxy("Dispatcher", None),
+            "CA": LeaderProxy("CA", self._connect),
+            "Raft": LeaderProxy("Raft", self._connect),
+        }
         self._resigned = False
         """Whether this manager has given up the lead, for it is to be none; until it leads again."""
         self._raft_version = ""
@@ -115,7 +117,7 @@ class Manager:
         return self._config.state / nodeconfig.FORCE_NEW_CLUSTER
 
     def _connect(self, address: str) -> Stub:
-        return Stub(channel(f"ipv4:{address}", tls=api_tls(self._config)), forwards=True)
+        return Stub(channel(f"ipv4:{address}", tls=node_tls(self._config)), forwards=True)
 
     # ------------------------------------------------------------------------------ running
 
@@ -125,7 +127,7 @@ class Manager:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, stop.set)
         _, version = await find_etcd()
-        self._raft_version = "etcd " + ".".join(map(str, version))
+        self._raft_version = f"etcd {shown(version)}"
         try:
             async with asyncio.TaskGroup() as group:
                 keeping = group.create_task(self._keep_place())
@@ -151,12 +153,11 @@ class Manager:
             await bootstrap.take_root(self._config, self._store, self._sealer, self._clock)
             self._alone.unlink()
         await self._write_first_records()
-        inner = self._config.run / "manager"
-        inner.mkdir(mode=0o700, exist_ok=True)
-        servers = self._servers(inner / "grpc.sock")
-        local = LocalSocket(self._config.socket, inner / "grpc.sock", SOCKET_GROUP)
-        engine = EngineSockets(self._config, f"unix:{inner / 'grpc.sock'}", revision=self._revision)
-        page = PageSocket(self._config, f"unix:{inner / 'grpc.sock'}", self._sealer.open)
+        inner = inner_socket(self._config)
+        servers = self._servers(inner)
+        local = LocalSocket(self._config.socket, inner, SOCKET_GROUP)
+        engine = EngineSockets(self._config, f"unix:{inner}", revision=self._revision)
+        page = PageSocket(self._config, f"unix:{inner}", self._sealer.open)
         self._page = page
         for server in servers:
             await server.start()
@@ -189,7 +190,7 @@ class Manager:
         is the matter."""
         try:
             await self._etcd.wait_ready()
-            await joining.until_voter(self._etcd.config, etcd_tls(self._config))
+            await joining.until_voter(self._etcd.config, node_tls(self._config))
         except Unavailable as error:
             if not others(self._config) or self._alone.exists():
                 raise
@@ -199,7 +200,7 @@ class Manager:
         """End this process when its member is one no more and nobody tells its etcd so. Raises MemberRemoved."""
         config = self._config
         await joining.watch_place(
-            self._etcd.config, lambda: etcd_tls(config), ask(config), lambda: has_others(config)
+            self._etcd.config, lambda: node_tls(config), ask(config), lambda: has_others(config)
         )
         raise MemberRemoved("the other managers have taken this one's member out")
 
@@ -212,27 +213,15 @@ class Manager:
             bootstrap.records_written(self._config.state)
 
     def _servers(self, inner: Path) -> list[grpc.aio.Server]:
-        inner.unlink(missing_ok=True)
-        local = grpc.aio.server(options=SERVER_OPTIONS)
-        local.add_insecure_port(f"unix:{inner}")
-        add_service(local, "Control", self._control, identify_local)
-        add_service(local, "Lock", NotLocked(), identify_local)
-        vault = grpc.aio.server(options=SERVER_OPTIONS)
-        vault_socket(self._config).unlink(missing_ok=True)
-        vault.add_insecure_port(f"unix:{vault_socket(self._config)}")
-        add_service(vault, "Vault", VaultService(self._sealer), identify_local)
+        local = local_server(inner, Control=self._proxies["Control"], Lock=NotLocked())
+        vault = local_server(vault_socket(self._config), Vault=VaultService(self._sealer))
         api = grpc.aio.server(options=SERVER_OPTIONS)
         self._listen(api, self._config.ports.api, mutual=True)
-        for name, proxy in (
-            ("Control", self._control),
-            ("Dispatcher", self._dispatcher),
-            ("CA", self._ca),
-            ("Raft", self._raft),
-        ):
+        for name, proxy in self._proxies.items():
             add_service(api, name, proxy, self._identify)
         join = grpc.aio.server(options=JOIN_OPTIONS)
         self._listen(join, self._config.ports.join, mutual=False)
-        add_service(join, "CA", self._ca, identify_tls)
+        add_service(join, "CA", self._proxies["CA"], identify_tls)
         return [local, vault, api, join]
 
     def _identify(self, context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
@@ -279,7 +268,7 @@ class Manager:
     async def _follow_leader(self) -> None:
         """Tell the proxies which other manager leads."""
         async for leader in self._store.leaders():
-            for proxy in (self._control, self._dispatcher, self._ca, self._raft):
+            for proxy in self._proxies.values():
                 proxy.leader_is(leader if leader != self._address else None)
 
     async def _follow_cluster(self) -> None:
@@ -318,19 +307,17 @@ class Manager:
         if self._vault.follow(self._sealer, key):
             log.info("this manager's keys on disk are %s", "locked" if key else "not locked any more")
 
-    async def _take_certificate(self, tls: Tls) -> None:
+    async def _take_certificate(self, tls: TLS) -> None:
         """Show another certificate, or trust other roots: in etcd, and to it and the other managers."""
         self._etcd.update_tls(tls)
         await self._store.client.configure(tls=tls)
-        for proxy in (self._control, self._ca, self._raft):
+        for proxy in self._proxies.values():
             proxy.reconnect()
 
     async def _restart_etcd(self) -> None:
         """Have etcd trust what nodes trust now: it reads that when it starts. One manager after the other, when all are
         up, so that the others keep their quorum; at once where there is none to keep."""
-        if not others(self._config) or not await joining.follows(
-            self._store.client, self._etcd.config.local_endpoint
-        ):
+        if not others(self._config) or not await self._store.client.follows(self._etcd.config.local_endpoint):
             await self._etcd.restart()
             return
         # By now another manager may just have a certificate of the new root, which its etcd gets within one look.
@@ -358,10 +345,7 @@ class Manager:
             ids=RandomIds(),
             info=self._info(),
             excluded_subnets=machine_subnets(),
-            control=self._control,
-            dispatcher=self._dispatcher,
-            ca=self._ca,
-            raft=self._raft,
+            proxies=self._proxies,
             membership=self._membership,
             docker_socket=self._config.docker_socket,
             may_resign=not self._resigned,

@@ -14,8 +14,9 @@ from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess
 from manager.raft.membership import Membership
 from manager.store.etcd import EtcdStore
-from manager.store.etcd_client import EtcdClient, Tls
+from manager.store.etcd_client import EtcdClient
 from pyswarm.pki import KeyPair, Subject, create_root, issue
+from pyswarm.rpc import TLS
 
 CLUSTER = "testcluster"
 
@@ -26,9 +27,9 @@ def free_port(address: str = "127.0.0.1") -> int:
         return probe.getsockname()[1]
 
 
-def manager_tls(root: KeyPair, name: str, *addresses: str) -> Tls:
+def manager_tls(root: KeyPair, name: str, *addresses: str) -> TLS:
     pair = issue(root, Subject(name, "manager", CLUSTER, addresses), time.time())
-    return Tls(root.cert, pair.cert, pair.key)
+    return TLS(root.cert, pair.cert, pair.key)
 
 
 class Member:

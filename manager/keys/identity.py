@@ -9,14 +9,11 @@ from typing import Protocol, cast
 
 import grpc
 
-from manager.store.etcd_client import Tls
 from pyswarm import pki
 from pyswarm.clock import in_step
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
 from pyswarm.nodeconfig import NodeConfig
-from pyswarm.rpc import (
-    TLS,
-)
+from pyswarm.rpc import TLS
 
 log = logging.getLogger(__name__)
 
@@ -27,21 +24,21 @@ CERTIFICATE_CHECK = 5.0
 class Etcd(Protocol):
     """What a manager's etcd shows, and whom it trusts, which it reads when it is started."""
 
-    tls: Tls
+    tls: TLS
     trusted: bytes
 
 
 async def follow_certificate(
     config: NodeConfig,
     etcd: Etcd,
-    take: Callable[[Tls], Awaitable[None]],
+    take: Callable[[TLS], Awaitable[None]],
     restart: Callable[[], Awaitable[None]],
 ) -> None:
     """Have all `take` the certificate that the agent renews, and etcd trust what the node does, for ever. What etcd
     has is what counts: the agent may have renewed before this begins, or etcd have been started since."""
     while True:
         await asyncio.sleep(in_step(CERTIFICATE_CHECK))
-        found = etcd_tls(config)
+        found = node_tls(config)
         if found != etcd.tls:
             log.info("this node's certificate, or what it trusts, is another one")
             await take(found)
@@ -57,11 +54,8 @@ def same_roots(before: bytes, now: bytes) -> bool:
     return set(pki.load_certificates(before)) == set(pki.load_certificates(now))
 
 
-def etcd_tls(config: NodeConfig) -> Tls:
-    return Tls(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
-
-
-def api_tls(config: NodeConfig) -> TLS:
+def node_tls(config: NodeConfig) -> TLS:
+    """What this node shows and trusts now, towards etcd and other managers alike."""
     return TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
 
 

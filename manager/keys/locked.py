@@ -6,6 +6,7 @@ import asyncio
 import logging
 import signal
 from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 
 import grpc.aio
@@ -70,19 +71,29 @@ class VaultService:
         return SealKeysResponse(keys=tuple(self._sealer.keys))
 
 
+def inner_socket(config: NodeConfig) -> Path:
+    """Where the manager answers what comes in by its sockets for people."""
+    return config.run / "manager" / "grpc.sock"
+
+
+def local_server(path: Path, **handlers: object) -> grpc.aio.Server:
+    """For these services, at a socket that root alone reaches."""
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    path.unlink(missing_ok=True)
+    server = grpc.aio.server(options=SERVER_OPTIONS)
+    server.add_insecure_port(f"unix:{path}")
+    for service, handler in handlers.items():
+        add_service(server, service, handler, identify_local)
+    return server
+
+
 async def unlocked(config: NodeConfig, vault: Vault) -> Sealer | None:
     """The sealing key, once somebody has unlocked this manager; None on SIGTERM."""
     if not vault.locked:
         return vault.load()
     log.warning("this manager is locked: `pyswarm unlock` unlocks it")
-    inner = config.run / "manager" / "grpc.sock"
-    inner.parent.mkdir(mode=0o700, exist_ok=True)
-    inner.unlink(missing_ok=True)
-    unlocking = Unlocking(vault)
-    server = grpc.aio.server(options=SERVER_OPTIONS)
-    server.add_insecure_port(f"unix:{inner}")
-    add_service(server, "Control", LockedControl(), identify_local)
-    add_service(server, "Lock", unlocking, identify_local)
+    inner, unlocking = inner_socket(config), Unlocking(vault)
+    server = local_server(inner, Control=LockedControl(), Lock=unlocking)
     local = LocalSocket(config.socket, inner, SOCKET_GROUP)
     engine = EngineSockets(config, f"unix:{inner}", locked=True)
     await server.start()

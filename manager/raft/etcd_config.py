@@ -12,14 +12,9 @@ from pyswarm.pki import ETCD_NAME
 from pyswarm.specs import RaftSettings
 
 CLIENT_PORT = 2379
-
-
 PEER_PORT = 2380
-
-
+HEARTBEAT_MS, ELECTION_MS = 100, 500
 QUOTA = 4 * 1024**3
-
-
 RETAINED_REVISIONS = 100_000
 
 
@@ -39,8 +34,6 @@ class EtcdConfig:
     peer_port: int = PEER_PORT
     initial_cluster: Mapping[str, str] | None = None
     """None: this member alone, a new cluster. Otherwise the member joins an existing one."""
-    heartbeat_ms: int = 100
-    election_ms: int = 500
     key_file: Path | None = None
     """Where the private key for TLS is put for etcd to read; None is below `directory`. Kept off the disk where
     managers can be locked."""
@@ -98,8 +91,8 @@ def arguments(
         "initial-cluster-state": "new" if config.initial_cluster is None else "existing",
         "initial-cluster-token": "pyswarm",
         **_tls_flags(config.directory / "tls", config.tls_key),
-        "heartbeat-interval": str(config.heartbeat_ms),
-        "election-timeout": str(config.election_ms),
+        "heartbeat-interval": str(HEARTBEAT_MS),
+        "election-timeout": str(ELECTION_MS),
         # What is committed lies in the log at once; the database may follow later than every 100 ms, at which an
         # idle etcd wakes up only to find nothing to do.
         "backend-batch-interval": "1s",

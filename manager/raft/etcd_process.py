@@ -15,8 +15,7 @@ import logging
 import os
 import shutil
 import signal
-from collections.abc import AsyncGenerator, Iterable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from cryptography import x509
@@ -26,12 +25,12 @@ from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
 from manager.raft.etcd_trouble import PeersSilent, damaged, diagnose
 from manager.raft.versions import Version, check_data, check_version, parse_version, shown
-from manager.store.etcd_client import STATUS, EtcdClient, Tls
-from manager.store.etcd_pb import rpc_pb2 as pb
+from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
 from pyswarm.nodeconfig import write_private
 from pyswarm.pki import KeyPair, revocation_list
+from pyswarm.rpc import TLS
 
 log = logging.getLogger(__name__)
 LOG_LIMIT = 16 * 1024**2
@@ -72,7 +71,7 @@ async def find_etcd() -> tuple[str, Version]:
 class EtcdProcess:
     """One etcd child. `start`, then `supervise` in a task of the manager's, and `stop` at the end."""
 
-    def __init__(self, config: EtcdConfig, tls: Tls) -> None:
+    def __init__(self, config: EtcdConfig, tls: TLS) -> None:
         self.config = config
         self.restarts = 0
         self.trouble = ""
@@ -118,10 +117,8 @@ class EtcdProcess:
             loop = asyncio.get_running_loop()
             deadline = loop.time() + timeout
             while loop.time() < deadline:
-                with contextlib.suppress(Unavailable):
-                    status = await client.call_member(self.config.local_endpoint, STATUS, pb.StatusRequest())
-                    if status.leader:
-                        return
+                if await client.follows(self.config.local_endpoint):
+                    return
                 await asyncio.sleep(0.05)
         raise Unavailable(
             "the managers have no quorum: more than half of them must be up; start the others, or if they "
@@ -161,7 +158,7 @@ class EtcdProcess:
             os.close(self._lock)
             self._lock = None
 
-    def update_tls(self, tls: Tls) -> None:
+    def update_tls(self, tls: TLS) -> None:
         """Use a renewed certificate: etcd reads the files anew for each connection. What it trusts it reads when it
         starts: see `restart`."""
         self.tls = tls
@@ -177,10 +174,8 @@ class EtcdProcess:
         deadline = asyncio.get_running_loop().time() + _RESTART_WAIT
         async with self._client() as client:
             while asyncio.get_running_loop().time() < deadline and not self._stopping:
-                if self._process is not process:
-                    with contextlib.suppress(Unavailable):
-                        await client.call_member(self.config.local_endpoint, STATUS, pb.StatusRequest(), 1.0)
-                        return
+                if self._process is not process and await client.status(self.config.local_endpoint, 1.0):
+                    return
                 await asyncio.sleep(0.03)
         raise Unavailable(f"etcd has not come back within {_RESTART_WAIT:g} s; its log is {self.config.log}")
 
@@ -306,10 +301,7 @@ class EtcdProcess:
                         raise reason
                     await asyncio.sleep(0.2)
                     await self._launch(False)
-                with contextlib.suppress(Unavailable):
-                    status = await client.call_member(
-                        self.config.local_endpoint, STATUS, pb.StatusRequest(), 1.0
-                    )
+                if status := await client.status(self.config.local_endpoint, 1.0):
                     self._note_begun(f"{status.header.member_id:x}")
                     return
                 await asyncio.sleep(0.03)
@@ -324,13 +316,8 @@ class EtcdProcess:
         assert self._program is not None
         _write_changed(self._former, shown(self._program[1]).encode())
 
-    @asynccontextmanager
-    async def _client(self) -> AsyncGenerator[EtcdClient, None]:
-        client = EtcdClient([self.config.local_endpoint], self.tls)
-        try:
-            yield client
-        finally:
-            await client.close()
+    def _client(self) -> EtcdClient:
+        return EtcdClient([self.config.local_endpoint], self.tls)
 
     async def _until_exit(self) -> None:
         """Until the child ends; looks after its log meanwhile."""

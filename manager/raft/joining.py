@@ -18,13 +18,13 @@ from typing import Any
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.raft.versions import shown
-from manager.store.etcd_client import STATUS, EtcdClient, Tls
-from manager.store.etcd_pb import rpc_pb2 as pb
+from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import in_step
 from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
 from pyswarm.nodeconfig import write_private
+from pyswarm.rpc import TLS
 
 log = logging.getLogger(__name__)
 
@@ -42,7 +42,7 @@ ALONE = 5
 
 async def join(
     config: EtcdConfig,
-    tls: Callable[[], Tls],
+    tls: Callable[[], TLS],
     ask: Ask,
     keep: Callable[[JoinRaftResponse], None],
     addresses: tuple[str, str] = ("", ""),
@@ -117,28 +117,24 @@ def _make_room(config: EtcdConfig, member_id: str) -> None:
     (directory / "removed").unlink(missing_ok=True)
 
 
-async def until_voter(config: EtcdConfig, tls: Tls, timeout: float = _JOIN_TIME) -> None:
+async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIME) -> None:
     """Wait until this running member is a voter, to which the leader makes it. Raises Unavailable in the end."""
-    client = EtcdClient([config.local_endpoint], tls)
     try:
-        async with asyncio.timeout(timeout):
+        async with EtcdClient([config.local_endpoint], tls) as client, asyncio.timeout(timeout):
             while True:
-                with contextlib.suppress(Unavailable):
-                    status = await client.call_member(config.local_endpoint, STATUS, pb.StatusRequest())
-                    if status.leader and not status.isLearner:
-                        return
+                status = await client.status(config.local_endpoint)
+                if status is not None and status.leader and not status.isLearner:
+                    return
                 await asyncio.sleep(_RETRY / 3)
     except TimeoutError:
         raise Unavailable(
             f"this manager has not become a voter within {timeout:.0f} s: start the others, or try again later"
         ) from None
-    finally:
-        await client.close()
 
 
 async def watch_place(
     config: EtcdConfig,
-    tls: Callable[[], Tls],
+    tls: Callable[[], TLS],
     ask: Ask,
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
@@ -146,35 +142,21 @@ async def watch_place(
     """Returns when the others say that this manager's member is one no more, which they are asked whenever its etcd
     knows of no leader (it does not even answer then, after a start): those that took it out do not speak to it.
     Runs for ever else. `others` tells whether there are any."""
-    used = tls()
-    client = EtcdClient([config.local_endpoint], used)
-    try:
+    async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():
                 await asyncio.sleep(in_step(ALONE * period))
                 continue
             await asyncio.sleep(period)
-            if used != (used := tls()):
-                await client.close()
-                client = EtcdClient([config.local_endpoint], used)
+            await client.configure(tls=tls())
             member_id = held(config)
-            if not member_id or await follows(client, config.local_endpoint):
+            if not member_id or await client.follows(config.local_endpoint):
                 continue
             request = JoinRaftRequest(peer_url=config.peer_url, member_id=member_id)
             with contextlib.suppress(Unavailable, Conflict, PermissionDenied):
                 answer: JoinRaftResponse = await ask("Raft.Join", request)
                 if answer.member_id != member_id:
                     return
-    finally:
-        await client.close()
-
-
-async def follows(client: EtcdClient, endpoint: str) -> bool:
-    """Whether the member at that endpoint knows of a leader."""
-    try:
-        return bool((await client.call_member(endpoint, STATUS, pb.StatusRequest())).leader)
-    except Unavailable:
-        return False
 
 
 async def _insist(call: Callable[[], Awaitable[Any]], progress: Callable[[str], None], timeout: float) -> Any:

@@ -8,7 +8,7 @@ import socket
 from typing import Any
 
 from manager import bootstrap
-from manager.keys.identity import api_tls, etcd_tls
+from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.raft.etcd_config import EtcdConfig
@@ -75,7 +75,7 @@ def ask(config: NodeConfig) -> joining.Ask:
     async def call(method: str, request: object) -> Any:
         reason = Unavailable("no other manager is known")
         for address in others(nodeconfig.load(config.state)):
-            stub = Stub(channel(f"ipv4:{address}", tls=api_tls(config)), ASK_TIMEOUT)
+            stub = Stub(channel(f"ipv4:{address}", tls=node_tls(config)), ASK_TIMEOUT)
             try:
                 return await stub.unary(method, request)
             except Unavailable as error:
@@ -106,7 +106,7 @@ async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
     addresses = config.join_address, config.api_address
     while True:
         try:
-            process = await joining.join(member, lambda: etcd_tls(config), ask(config), keep, addresses)
+            process = await joining.join(member, lambda: node_tls(config), ask(config), keep, addresses)
             return process, kept[-1]
         except (PermissionDenied, Conflict) as error:
             if str(error) != said:

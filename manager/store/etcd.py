@@ -25,7 +25,7 @@ from manager.store import (
     StaleWrite,
     UntilGone,
 )
-from manager.store.etcd_client import COMPACT, LEASE_GRANT, LEASE_REVOKE, RANGE, TXN, EtcdClient, Tls
+from manager.store.etcd_client import COMPACT, LEASE_GRANT, LEASE_REVOKE, RANGE, TXN, EtcdClient
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import (
     Keys,
@@ -44,6 +44,7 @@ from manager.store.layout import (
 from pyswarm.concurrency import Background, SingleFlight, beside, unbroken, until_first, within
 from pyswarm.errors import Fatal, NotFound, Unavailable
 from pyswarm.objects import Kind, Object, unique_name
+from pyswarm.rpc import TLS
 from pyswarm.wire import decode, encode
 
 PREFIX = "/pyswarm"
@@ -89,7 +90,7 @@ class EtcdStore:
 
     @classmethod
     def connect(
-        cls, endpoints: Sequence[str], tls: Tls | None = None, timeout: float = 5.0, seal: Seal | None = None
+        cls, endpoints: Sequence[str], tls: TLS | None = None, timeout: float = 5.0, seal: Seal | None = None
     ) -> EtcdStore:
         """A store with a client of its own; end it with `close`."""
         return cls(EtcdClient(endpoints, tls, timeout), seal=seal)

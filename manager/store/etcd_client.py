@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeVar, cast
+from typing import Any, Generic, Protocol, Self, TypeVar, cast
 
 import grpc
 import grpc.aio
@@ -30,10 +30,9 @@ from pyswarm.errors import (
     PyswarmError,
     Unavailable,
 )
-from pyswarm.rpc import FIXED_WINDOW
+from pyswarm.pki import ETCD_NAME
+from pyswarm.rpc import FIXED_WINDOW, TLS
 
-SERVER_NAME = "pyswarm-etcd"
-"""The DNS name in every manager's certificate; all endpoints answer to it."""
 AVOID = 2.0
 """Seconds for which a failed endpoint is used only if there is no other."""
 ATTEMPT = 1.5
@@ -49,15 +48,6 @@ ResponseT = TypeVar("ResponseT", bound=Message)
 
 
 @dataclass(frozen=True, slots=True)
-class Tls:
-    """PEM of the cluster's CA, of the certificate that we show, and of its key."""
-
-    ca: bytes
-    cert: bytes
-    key: bytes
-
-
-@dataclass(frozen=True, slots=True)
 class Call(Generic[RequestT, ResponseT]):
     """One of etcd's methods."""
 
@@ -68,7 +58,6 @@ class Call(Generic[RequestT, ResponseT]):
 
 RANGE = Call("/etcdserverpb.KV/Range", pb.RangeRequest, pb.RangeResponse)
 PUT = Call("/etcdserverpb.KV/Put", pb.PutRequest, pb.PutResponse)
-DELETE_RANGE = Call("/etcdserverpb.KV/DeleteRange", pb.DeleteRangeRequest, pb.DeleteRangeResponse)
 TXN = Call("/etcdserverpb.KV/Txn", pb.TxnRequest, pb.TxnResponse)
 COMPACT = Call("/etcdserverpb.KV/Compact", pb.CompactionRequest, pb.CompactionResponse)
 WATCH = Call("/etcdserverpb.Watch/Watch", pb.WatchRequest, pb.WatchResponse)
@@ -93,7 +82,7 @@ MOVE_LEADER = Call("/etcdserverpb.Maintenance/MoveLeader", pb.MoveLeaderRequest,
 _REFUSED = ("etcdserver: no leader", "etcdserver: rpc not supported for learner")
 
 _OPTIONS = (
-    ("grpc.ssl_target_name_override", SERVER_NAME),
+    ("grpc.ssl_target_name_override", ETCD_NAME),
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.min_reconnect_backoff_ms", 500),
     ("grpc.max_reconnect_backoff_ms", 1000),
@@ -166,7 +155,7 @@ def _options(address: str) -> Sequence[tuple[str, Any]]:
 class _Endpoint:
     """One member's address and the channel to it."""
 
-    def __init__(self, address: str, tls: Tls | None) -> None:
+    def __init__(self, address: str, tls: TLS | None) -> None:
         self.address = address
         self.avoid_until = 0.0
         self.closed = False
@@ -237,8 +226,9 @@ class _Endpoint:
 class EtcdClient:
     """Calls on the first endpoint that answers. Use and close it in one event loop."""
 
-    def __init__(self, endpoints: Sequence[str], tls: Tls | None = None, timeout: float = 5.0) -> None:
-        """`endpoints` are host:port, our own member first; `timeout` bounds each call, failover included."""
+    def __init__(self, endpoints: Sequence[str], tls: TLS | None = None, timeout: float = 5.0) -> None:
+        """`endpoints` are host:port, our own member first; `timeout` bounds each call, failover included. Whatever name
+        `tls` has, members have to show etcd's."""
         if not endpoints:
             raise Invalid("no etcd endpoint was given")
         self._tls = tls
@@ -246,6 +236,12 @@ class EtcdClient:
         self._addresses = tuple(endpoints)
         self._endpoints: list[_Endpoint] = []
         self._closed = False
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
 
     @property
     def endpoints(self) -> tuple[str, ...]:
@@ -255,7 +251,7 @@ class EtcdClient:
     def closed(self) -> bool:
         return self._closed
 
-    async def configure(self, endpoints: Sequence[str] | None = None, tls: Tls | None = None) -> None:
+    async def configure(self, endpoints: Sequence[str] | None = None, tls: TLS | None = None) -> None:
         """Use other endpoints or another certificate from now on (None: as before). Watches under way fail
         over; calls have a second to end."""
         same_tls = tls is None or tls == self._tls
@@ -383,6 +379,17 @@ class EtcdClient:
         finally:
             if known is None:
                 await endpoint.close()
+
+    async def status(self, address: str, timeout: float = 2.0) -> pb.StatusResponse | None:
+        """What one member says of itself; None when it does not answer."""
+        with suppress(Unavailable):
+            return await self.call_member(address, STATUS, pb.StatusRequest(), timeout)
+        return None
+
+    async def follows(self, address: str) -> bool:
+        """Whether that member knows of a leader."""
+        status = await self.status(address)
+        return status is not None and bool(status.leader)
 
     def keep_alive(self, lease: int, ttl: float, asked: float, lost: Callable[[], None]) -> Renewals:
         """Renews a lease of `ttl` seconds, asked for at `asked` (monotonic), from a thread of its own; close it

@@ -1,6 +1,6 @@
 """Keeps one lease alive from a thread of its own.
 
-The lead hangs on a lease of a second. The manager's event loop may be held up for longer than that: a large
+The lead hangs on a lease of some seconds. The manager's event loop may be held up for longer than that: a large
 cluster's state is read, a plan is made for thousands of tasks, the machine is overloaded. Were renewals its
 work, the lead would be lost, the next leader would be held up in the same way, and nobody would ever lead. So
 a thread renews; the event loop is only asked for a sign of life, and one that gives none for `HUNG` seconds

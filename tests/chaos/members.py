@@ -20,7 +20,7 @@ from typing import Any, TypeVar
 
 from cli.machine.lab import Lab, Machine
 from cli.trust import progress
-from manager.keys.identity import etcd_tls
+from manager.keys.identity import node_tls
 from manager.raft.membership import Membership
 from manager.raft.voting import etcd_config
 from manager.store.etcd import EtcdStore
@@ -271,7 +271,7 @@ def _wrong_with(machine: Machine, node: Node, root: str) -> str:
 async def _wrong_with_raft(managers: Sequence[Machine]) -> str:
     """The managers are the voters, there is no other member, and none trusts a root that is no more."""
     config = nodeconfig.load(managers[0].state)
-    store = EtcdStore.connect([etcd_config(config).client_endpoint], etcd_tls(config))
+    store = EtcdStore.connect([etcd_config(config).client_endpoint], node_tls(config))
     try:
         members = await Membership(store.client).status()
     finally:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from manager.keys.identity import etcd_tls
+from manager.keys.identity import node_tls
 from manager.keys.sealer import Sealer
 from manager.raft.voting import etcd_config
 from manager.store import Put
@@ -80,7 +80,7 @@ def _newer_state_is_refused(swarm: LabCluster) -> None:
 async def _raise_schema(config: nodeconfig.NodeConfig) -> None:
     """What the leader of a newer version would do."""
     sealer = Sealer.load(config.state / nodeconfig.SEAL_KEY)
-    store = EtcdStore.connect([etcd_config(config).client_endpoint], etcd_tls(config), seal=sealer)
+    store = EtcdStore.connect([etcd_config(config).client_endpoint], node_tls(config), seal=sealer)
     try:
         async with asyncio.timeout(30):
             (cluster,) = (await store.list("cluster")).objects

@@ -21,9 +21,10 @@ import pytest
 from manager.raft.etcd_process import EtcdProcess, find_etcd
 from manager.store import Put
 from manager.store.etcd import EtcdStore
-from manager.store.etcd_client import EtcdClient, Tls
+from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
 from pyswarm.pki import KeyPair, Subject, identity, issue
+from pyswarm.rpc import TLS
 from tests.etcd_rig import CLUSTER, Member, free_port, manager_tls, new_root
 from tests.store_contract import task, within
 
@@ -187,15 +188,14 @@ async def test_second_start_on_one_directory_is_refused(
 _MANAGER = """
     import asyncio, pathlib, sys
     from manager.raft.etcd_process import EtcdConfig, EtcdProcess
-    from manager.store.etcd_client import Tls
-
+    from pyswarm.rpc import TLS
     async def main():
         directory, client, peer = pathlib.Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])
         pem = [(directory / f"tls/{name}.pem").read_bytes() for name in ("ca", "cert", "key")]
         config = EtcdConfig(
             name="m1", directory=directory, address="127.0.0.1", client_port=client, peer_port=peer
         )
-        process = EtcdProcess(config, Tls(*pem))
+        process = EtcdProcess(config, TLS(*pem))
         await process.start()
         print(process.pid, flush=True)
         await process.supervise()
@@ -403,7 +403,7 @@ async def test_only_managers_certificates_get_in(member: Member, root: KeyPair) 
     stranger = new_root()
     now = time.time()
 
-    async def refused(tls: Tls | None) -> None:
+    async def refused(tls: TLS | None) -> None:
         client = EtcdClient([member.config.local_endpoint], tls, timeout=1.0)
         try:
             with pytest.raises(Unavailable):
@@ -412,12 +412,12 @@ async def test_only_managers_certificates_get_in(member: Member, root: KeyPair) 
             await client.close()
 
     pair = issue(root, Subject("w1", "worker", CLUSTER), now)
-    await refused(Tls(root.cert, pair.cert, pair.key))
+    await refused(TLS(root.cert, pair.cert, pair.key))
     pair = issue(root, Subject("me", "client", CLUSTER), now)
-    await refused(Tls(root.cert, pair.cert, pair.key))
+    await refused(TLS(root.cert, pair.cert, pair.key))
     pair = issue(stranger, Subject("m1", "manager", CLUSTER, ("127.0.0.1",)), now)
-    await refused(Tls(root.cert, pair.cert, pair.key))
-    await refused(Tls(stranger.cert, member.tls.cert, member.tls.key))
+    await refused(TLS(root.cert, pair.cert, pair.key))
+    await refused(TLS(stranger.cert, member.tls.cert, member.tls.key))
     await refused(None)
 
 
@@ -426,7 +426,7 @@ async def test_revoked_certificates_are_refused_across_restarts(member: Member, 
     await write_some(member)
     former = manager_tls(root, "m2", "127.0.0.1")
 
-    async def tries(tls: Tls) -> bool:
+    async def tries(tls: TLS) -> bool:
         client = EtcdClient([member.config.local_endpoint], tls, timeout=2.0)
         try:
             return len((await EtcdStore(client).list()).objects) == 2
@@ -456,7 +456,7 @@ async def test_renewed_certificate_is_used_without_a_restart(member: Member, roo
     pid = member.process.pid
     await write_some(member)
     pair = issue(root, Subject("m1", "manager", CLUSTER, ("127.0.0.1",)), time.time())
-    renewed = Tls(root.cert, pair.cert, pair.key)
+    renewed = TLS(root.cert, pair.cert, pair.key)
     client = member.client()
     store = EtcdStore(client)
     assert len((await store.list()).objects) == 2

@@ -23,7 +23,6 @@ from manager.raft.membership import Membership
 from manager.raft.role_manager import RoleManager
 from manager.store import Put, StaleWrite
 from manager.store.etcd import EtcdStore
-from manager.store.etcd_client import Tls
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
@@ -56,7 +55,7 @@ class Cluster:
     told: list[bool]
     """What the role_manager has said, whether the first manager is the only one."""
 
-    def stub(self, tls: Tls) -> Stub:
+    def stub(self, tls: TLS) -> Stub:
         self.stubs.append(channel(f"ipv4:{self.address}", tls=TLS(tls.ca, tls.cert, tls.key)))
         return Stub(self.stubs[-1])
 
@@ -226,7 +225,7 @@ async def test_only_managers_with_a_record_may_join(cluster: Cluster) -> None:
         await cluster.join(stranger)
     root = cluster.group.root
     pair = issue(root, Subject("w1", "worker", CLUSTER), time.time())
-    stub = cluster.stub(Tls(root.cert, pair.cert, pair.key))
+    stub = cluster.stub(TLS(root.cert, pair.cert, pair.key))
     with pytest.raises(PermissionDenied, match="not for the role 'worker'"):
         await stub.unary("Raft.Join", JoinRaftRequest(peer_url="https://127.0.0.99:1"))
     member = await cluster.new()

@@ -14,13 +14,12 @@ import pytest
 
 from manager.keys import identity as manager_identity
 from manager.keys.ca import Authority, CAService
-from manager.keys.identity import etcd_tls, follow_certificate, served_certificate
+from manager.keys.identity import follow_certificate, node_tls, served_certificate
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy
 from manager.orchestrator.rotation import settled
 from manager.store import Put
-from manager.store.etcd_client import Tls
 from manager.store.memory import MemoryStore
 from node_agent import identity as module
 from node_agent.identity import Identity, keep_known, wanted_role, with_trust
@@ -306,13 +305,13 @@ async def test_managers_hear_that_an_etcd_trusts_the_new_root_however_soon_it_do
 
 @dataclass
 class Etcd:
-    tls: Tls
+    tls: TLS
     trusted: bytes
     starts: int = 0
     taken: asyncio.Event = field(default_factory=asyncio.Event)
     started: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def take(self, tls: Tls) -> None:
+    async def take(self, tls: TLS) -> None:
         self.tls = tls
         self.taken.set()
 
@@ -329,12 +328,12 @@ async def test_an_etcd_comes_to_trust_what_its_node_does(
     """Also where the node took other roots while its manager was starting; and it is not started anew for nothing."""
     monkeypatch.setattr(manager_identity, "CERTIFICATE_CHECK", 0.02)
     config = ca.config(ca.pair("manager"), role="manager")
-    former = etcd_tls(config)
+    former = node_tls(config)
     write_private(
         config.certs / "ca.pem",
         trust_of(ca.authority.begin_rotation(ca.cluster, RotateCARequest()).root_ca).encode(),
     )
-    now = etcd_tls(config)
+    now = node_tls(config)
     etcd = Etcd(former, former.ca if begun == "before" else now.ca)
     work = asyncio.ensure_future(follow_certificate(config, etcd, etcd.take, etcd.restart))
     async with asyncio.timeout(5):
