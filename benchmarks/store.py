@@ -13,6 +13,7 @@ import sys
 import tempfile
 import time
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
@@ -23,7 +24,7 @@ from manager.store import Put, Store
 from manager.store.memory import MemoryStore
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
-from tests.etcd_rig import Member, new_root
+from tests.etcd_rig import Member, new_root, when_ready
 
 SERIAL = 500
 PARALLEL = 64
@@ -99,11 +100,11 @@ async def three(directory: Path) -> None:
     membership = Membership(store.client)
     try:
         for member in members[1:]:
-            plan = await membership.add(member.config.name, member.config.peer_url)
+            plan = await when_ready(partial(membership.add, member.config.name, member.config.peer_url))
             member.config = replace(member.config, initial_cluster=plan.initial_cluster)
             member.process = EtcdProcess(member.config, member.tls)
             await member.start()
-            await membership.promote(plan.member_id)
+            await when_ready(partial(membership.promote, plan.member_id))
         print("etcd, three members on this machine")
         await measure(store)
         await failover(members, store)

@@ -7,18 +7,23 @@ import os
 import signal
 import socket
 import time
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import TypeVar
 
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess
 from manager.raft.membership import Membership
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import EtcdClient
+from pyswarm.errors import Unavailable
 from pyswarm.pki import KeyPair, Subject, create_root, issue
 from pyswarm.rpc import TLS
 
 CLUSTER = "testcluster"
+
+T = TypeVar("T")
 
 
 def free_port(address: str = "127.0.0.1") -> int:
@@ -78,6 +83,18 @@ class Member:
         return EtcdStore(self.client(*others), prefix)
 
 
+async def when_ready(change: Callable[[], Awaitable[T]], said: list[str] | None = None) -> T:
+    """Ask for a change of the group until it is ready for it, as the role manager does; `said` gets each reason."""
+    async with asyncio.timeout(60):
+        while True:
+            try:
+                return await change()
+            except Unavailable as error:
+                if said is not None and str(error) not in said:
+                    said.append(str(error))
+            await asyncio.sleep(0.1)
+
+
 def new_root() -> KeyPair:
     return create_root(time.time())
 
@@ -108,11 +125,11 @@ class Group:
         membership = through or self.membership()
         member = self.new_member()
         config = member.config
-        plan = await membership.add(config.name, config.peer_url, self.said.append)
+        plan = await when_ready(lambda: membership.add(config.name, config.peer_url), self.said)
         member.config = replace(config, initial_cluster=plan.initial_cluster)
         member.process = EtcdProcess(member.config, member.tls)
         await member.start()
-        await membership.promote(plan.member_id, self.said.append)
+        await when_ready(lambda: membership.promote(plan.member_id), self.said)
         return member
 
     def store(self, *members: Member) -> EtcdStore:

@@ -2,7 +2,7 @@
 
 A manager joins as a learner, which counts for nothing until it has caught up, and is then promoted to a
 voter; so a join that fails on the way does no harm. etcd refuses the next change until all members have been
-connected for five seconds: that is waited for, and said.
+connected for five seconds: that is said, and whoever wants the change asks again.
 """
 
 from __future__ import annotations
@@ -10,9 +10,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from manager.store.etcd_client import (
@@ -35,11 +34,6 @@ from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 
 log = logging.getLogger(__name__)
-ResultT = TypeVar("ResultT")
-Progress = Callable[[str], None]
-"""Told, in a sentence for people, what is being waited for; each sentence once."""
-
-_RETRY = 0.1
 _DEFRAGMENT_TIME = 300.0
 ADDRESS_RETRY = 1.0
 ROOM_CHECK = 10.0
@@ -68,11 +62,6 @@ class MemberState:
     reachable: bool = False
     leader: bool = False
     version: str = ""
-    db_size: int = 0
-    """Bytes on disk."""
-    db_used: int = 0
-    errors: tuple[str, ...] = ()
-    """Alarms: `NOSPACE`, `CORRUPT`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,14 +106,7 @@ class Membership:
             reachable=answer.leader != 0,
             leader=f"{answer.leader:x}" == member.id,
             version=answer.version,
-            db_size=answer.dbSize,
-            db_used=answer.dbSizeInUse,
-            errors=tuple(answer.errors),
         )
-
-    async def endpoints(self, first: str = "") -> list[str]:
-        """The voters' client addresses for `EtcdClient.configure`, our own (`first`) before the others."""
-        return _addresses(await self.members(), first)
 
     async def follow(self, own: str, period: float = 5.0) -> None:
         """Keep the client's endpoints those of the voters, `own` first, for ever: managers come and go. While there is
@@ -152,22 +134,23 @@ class Membership:
 
     # --------------------------------------------------------------------------------------- changing
 
-    async def _change(
-        self, once: Callable[[], Awaitable[ResultT]], progress: Progress | None, timeout: float
-    ) -> ResultT:
-        """`_persist`, and have `follow` look."""
+    @contextlib.contextmanager
+    def _changing(self) -> Generator[None]:
+        """Has `follow` look afterwards. What etcd refuses for the moment becomes Unavailable, in words for people."""
         try:
-            return await _persist(once, progress, timeout)
+            yield
+        except (Unavailable, Conflict) as error:
+            wait = next((text for sign, text in _WAITS if sign in str(error)), "")
+            if not wait and isinstance(error, Conflict):
+                raise
+            raise Unavailable(wait or f"the group of managers cannot change: {error}") from error
         finally:
             self._changed.set()
 
-    async def add(
-        self, name: str, peer_url: str, progress: Progress | None = None, timeout: float = 60.0
-    ) -> JoinPlan:
+    async def add(self, name: str, peer_url: str) -> JoinPlan:
         """Make room for a manager as a learner. May be repeated for the same one. Raises Conflict when the
-        name or address is a full member's, Unavailable when the others are not healthy in time."""
-
-        async def once() -> JoinPlan:
+        name or address is a full member's, Unavailable when the others are not ready for it."""
+        with self._changing():
             members = await self.members()
             known = next((m for m in members if peer_url == m.peer_url or name == m.name), None)
             if known is None:
@@ -181,23 +164,16 @@ class Membership:
                 )
             return plan(known.id, name, members)
 
-        return await self._change(once, progress, timeout)
-
-    async def promote(self, member_id: str, progress: Progress | None = None, timeout: float = 120.0) -> None:
+    async def promote(self, member_id: str) -> None:
         """Make a learner a voter once it has caught up. Harmless when it is one."""
+        with self._changing():
+            if (await self.find(member_id)).learner:
+                await self._client.call(MEMBER_PROMOTE, pb.MemberPromoteRequest(ID=int(member_id, 16)))
 
-        async def once() -> None:
-            if not (await self.find(member_id)).learner:
-                return
-            await self._client.call(MEMBER_PROMOTE, pb.MemberPromoteRequest(ID=int(member_id, 16)))
-
-        await self._change(once, progress, timeout)
-
-    async def remove(self, member: str, progress: Progress | None = None, timeout: float = 60.0) -> None:
+    async def remove(self, member: str) -> None:
         """Take a member (id or name) out; its etcd ends by itself. Harmless when it is out. The lead, if it
         has it, is handed over first. Raises Conflict for the last voter."""
-
-        async def once() -> None:
+        with self._changing():
             try:
                 found = await self.find(member)
             except NotFound:
@@ -208,8 +184,6 @@ class Membership:
                 raise Conflict("the last manager cannot be removed: use `pyswarm leave --force` on it")
             await self._hand_over(found, states)
             await self._client.call(MEMBER_REMOVE, pb.MemberRemoveRequest(ID=int(found.id, 16)))
-
-        await self._change(once, progress, timeout)
 
     async def _hand_over(self, leaving: MemberState, states: Sequence[MemberState]) -> None:
         """Let another voter lead, so that the removal does not cost an election time-out."""
@@ -285,28 +259,6 @@ class Membership:
         """Raised alarms: member id -> `NOSPACE` or `CORRUPT`."""
         answer = await self._client.call(ALARM, pb.AlarmRequest(), repeatable=True)
         return {f"{a.memberID:x}": pb.AlarmType.Name(a.alarm) for a in answer.alarms}
-
-
-async def _persist(
-    once: Callable[[], Awaitable[ResultT]], progress: Progress | None, timeout: float
-) -> ResultT:
-    """Try until it works, as long as what etcd says passes by itself. Raises the last error in the end."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + timeout
-    told: set[str] = set()
-    while True:
-        try:
-            return await once()
-        except (Unavailable, Conflict) as error:
-            wait = next((text for sign, text in _WAITS if sign in str(error)), "")
-            if not wait and isinstance(error, Conflict):
-                raise
-            if loop.time() > deadline:
-                raise Unavailable(wait or f"the group of managers cannot change: {error}") from error
-            if wait and progress is not None and wait not in told:
-                told.add(wait)
-                progress(wait)
-        await asyncio.sleep(_RETRY)
 
 
 def _addresses(members: Iterable[MemberState], first: str) -> list[str]:

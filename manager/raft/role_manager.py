@@ -201,15 +201,15 @@ class RoleManager:
             match step:
                 case Add(joiner):
                     await self._tell(alone=False)
-                    await self._membership.add(joiner.node_id, joiner.peer_url, timeout=0)
+                    await self._membership.add(joiner.node_id, joiner.peer_url)
                     log.info("node %s joins the managers", joiner.node_id)
                 case Promote(member):
-                    await self._membership.promote(member.id, timeout=0)
+                    await self._membership.promote(member.id)
                     log.info("manager %s is a voter now", member.name)
                 case Remove(member, why):
                     if self._own and member.name == self._own:
                         raise Resign
-                    await self._membership.remove(member.id, timeout=0)
+                    await self._membership.remove(member.id)
                     log.info("removed %s from the managers: %s", member.name or member.peer_url, why)
         except NotFound:
             return True  # it is out already: look again
