@@ -41,19 +41,15 @@ def prepare(
     config: NodeConfig, spec: ClusterSpec, node_spec: NodeSpec, clock: Clock, ids: IdSource
 ) -> Cluster:
     """Write everything that the first manager starts from below `config.state`; returns the cluster."""
-    state = config.state
-    for part in ("certs", "manager", "log"):
-        (state / part).mkdir(mode=0o700, parents=True, exist_ok=True)
-    sealer = Sealer.create(state / SEAL_KEY)
+    _make_directories(config)
+    sealer = Sealer.create(config.state / SEAL_KEY)
     authority = Authority(sealer, clock)
     cluster = authority.locked(authority.create_cluster(config.cluster_id, spec))
     node = _first_node(config, node_spec, clock.now())
     pair = authority.issue_node(cluster, node)
     proof.check_signed(pair, cluster.root_ca.cert)
     node = trust.issued(node, pki.identity(pair.cert), clock.now())
-    _write_identity(config, cluster, pair)
-    _save_records(state / RECORDS, [cluster, node, *_networks(ids, clock.now())], sealer)
-    nodeconfig.save(config)
+    _leave_for_start(config, cluster, pair, [cluster, node, *_networks(ids, clock.now())], sealer)
     return cluster
 
 
@@ -65,8 +61,7 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
     cluster = next((o for o in backup.objects if isinstance(o, Cluster)), None)
     if cluster is None or not backup.seal_keys:
         raise Invalid("the backup lacks the cluster's record, or the keys to its secrets: use a complete one")
-    for part in ("certs", "manager", "log"):
-        (state / part).mkdir(mode=0o700, parents=True, exist_ok=True)
+    _make_directories(config)
     sealer = Sealer(*backup.seal_keys)
     sealer.save(state / SEAL_KEY)
     node = _first_node(config, node_spec, now)
@@ -81,15 +76,24 @@ def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, cl
         if not isinstance(obj, Cluster):
             records.append(obj)
     fresh = [replace(o, meta=replace(o.meta, version=0)) for o in (cluster, *records)]
-    _write_identity(config, cluster, pair)
-    _save_records(state / RECORDS, fresh, sealer)
-    nodeconfig.save(config)
+    _leave_for_start(config, cluster, pair, fresh, sealer)
 
 
-def _write_identity(config: NodeConfig, cluster: Cluster, pair: pki.KeyPair) -> None:
+def _make_directories(config: NodeConfig) -> None:
+    for part in ("certs", "manager", "log"):
+        (config.state / part).mkdir(mode=0o700, parents=True, exist_ok=True)
+
+
+def _leave_for_start(
+    config: NodeConfig, cluster: Cluster, pair: pki.KeyPair, records: list[Object], sealer: Sealer
+) -> None:
+    """The node's identity, the first records, and last the settings that make it a node."""
     write_private(config.certs / "ca.pem", cluster.root_ca.cert.encode())
     write_private(config.certs / "node.pem", pair.cert)
     write_private(config.certs / "node.key", pair.key)
+    rows = [{"kind": kind_of(o), "data": base64.b64encode(wire.encode(o)).decode()} for o in records]
+    write_private(config.state / RECORDS, sealer.seal(json.dumps(rows).encode()))
+    nodeconfig.save(config)
 
 
 def _first_node(config: NodeConfig, spec: NodeSpec, now: float) -> Node:
@@ -157,11 +161,6 @@ async def take_root(config: NodeConfig, store: Records, sealer: Sealer, clock: C
 
 
 # ------------------------------------------------------------------------------------------- first records
-
-
-def _save_records(path: Path, objects: list[Object], sealer: Sealer) -> None:
-    rows = [{"kind": kind_of(o), "data": base64.b64encode(wire.encode(o)).decode()} for o in objects]
-    write_private(path, sealer.seal(json.dumps(rows).encode()))
 
 
 def is_first(state: Path) -> bool:

@@ -95,7 +95,8 @@ def _files(spec: TaskSpec) -> Iterable[str]:
     return _ids((*spec.container.configs, *spec.container.secrets))
 
 
-def _volumes(spec: TaskSpec) -> Iterable[str]:
+def named_volumes(spec: TaskSpec) -> Iterable[str]:
+    """As the mounts call them: a slot's own are called after these."""
     return [m.source for m in spec.container.mounts if m.type in ("volume", "cluster") and m.source]
 
 
@@ -114,7 +115,7 @@ class Tables:
         self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
         self.services_by_secret = self._index(Service, lambda s: _ids(s.spec.task.container.secrets))
         self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
-        self.services_by_volume = self._index(Service, lambda s: _volumes(s.spec.task))
+        self.services_by_volume = self._index(Service, lambda s: named_volumes(s.spec.task))
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
 
     def table(self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:

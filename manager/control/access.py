@@ -18,8 +18,9 @@ from dataclasses import dataclass
 
 from manager.control import powers
 from manager.control.desired import DEFAULT_NETWORK
+from manager.control.query import labels_of
 from manager.orchestrator.copies import meant_for_backups
-from manager.state import Changed, View
+from manager.state import Changed, View, named_volumes
 from pyswarm.api import DeployRequest
 from pyswarm.errors import PermissionDenied
 from pyswarm.labels import LENT_TO
@@ -35,7 +36,6 @@ from pyswarm.objects import (
     PersonRole,
     Secret,
     Service,
-    Task,
     User,
     Volume,
     kind_of,
@@ -280,8 +280,7 @@ def session_digest(token: str) -> bytes:
 
 def stack_of(obj: Object) -> str:
     """The stack that an object belongs to; "" for none."""
-    labels = obj.service_labels if isinstance(obj, Task) else obj.spec.labels
-    return labels.get(STACK_LABEL, "")
+    return labels_of(obj).get(STACK_LABEL, "")
 
 
 def _lent(obj: Object, stack: str) -> bool:
@@ -346,24 +345,12 @@ def _own_ports(view: View) -> frozenset[int]:
 def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:
     """What the cluster knows of all that a service uses."""
     container = spec.task.container
-    for network in spec.task.networks:
-        if (found := view.get(Network, network.target)) is not None:
-            yield found
-    for secret in container.secrets:
-        if (found := view.get(Secret, secret.source_id)) is not None:
-            yield found
-    for config in container.configs:
-        if (found := view.get(Config, config.source_id)) is not None:
-            yield found
-    for name in _volume_names(spec):
-        if (found := view.by_name(Volume, name)) is not None:
-            yield found
+    yield from filter(None, (view.get(Network, network.target) for network in spec.task.networks))
+    yield from filter(None, (view.get(Secret, secret.source_id) for secret in container.secrets))
+    yield from filter(None, (view.get(Config, config.source_id) for config in container.configs))
+    yield from filter(None, (view.by_name(Volume, name) for name in named_volumes(spec.task)))
 
 
 def _unknown_volumes(view: View, spec: ServiceSpec) -> list[str]:
     """Volumes that come to be when a task first mounts them, or are on some node already."""
-    return [name for name in _volume_names(spec) if view.by_name(Volume, name) is None]
-
-
-def _volume_names(spec: ServiceSpec) -> list[str]:
-    return [m.source for m in spec.task.container.mounts if m.type in ("volume", "cluster") and m.source]
+    return [name for name in named_volumes(spec.task) if view.by_name(Volume, name) is None]

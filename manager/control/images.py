@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import cast
+from functools import partial
+from typing import TypeVar, cast
 
 from manager.control.desired import with_login
 from manager.controller import Controller
@@ -27,6 +28,7 @@ MOST_ASKED = 5
 RESOLVES = 16
 """Images that are looked up, and nodes that are asked, at the same time."""
 
+T = TypeVar("T")
 Command = Callable[[AsyncIterator[NodeCommand], Peer], AsyncIterator[NodeReply]]
 Key = tuple[str, str]
 """An image as people wrote it, and the login for its registry."""
@@ -98,13 +100,7 @@ class Images:
         return any(not isinstance(answer, PyswarmError) for each in answers for answer in each)
 
     async def _digests(self, keys: Sequence[Key]) -> Mapping[Key, str | PyswarmError]:
-        free = asyncio.Semaphore(RESOLVES)
-
-        async def look_up(image: str, auth: str) -> str | PyswarmError:
-            async with free:
-                return await self._digest(image, auth)
-
-        answers = await asyncio.gather(*(look_up(*key) for key in keys))
+        answers = await _some_at_a_time(partial(self._digest, *key) for key in keys)
         return dict(zip(keys, answers, strict=True))
 
     async def _digest(self, image: str, auth: str) -> str | PyswarmError:
@@ -136,13 +132,7 @@ class Images:
     async def _gathered(
         self, questions: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
     ) -> Sequence[Answer | PyswarmError]:
-        free = asyncio.Semaphore(RESOLVES)
-
-        async def ask(node: str, question: NodeRequest[Answer]) -> Answer | PyswarmError:
-            async with free:
-                return await self._asked(node, question, seconds)
-
-        return await asyncio.gather(*(ask(*question) for question in questions))
+        return await _some_at_a_time(partial(self._asked, *question, seconds) for question in questions)
 
     async def _asked(
         self, node_id: str, question: NodeRequest[Answer], seconds: float
@@ -160,6 +150,16 @@ class Images:
         except TimeoutError:
             return Unavailable(f"no answer within {seconds:.0f} s")
         return Unavailable("the node's agent gave no answer")
+
+
+async def _some_at_a_time(works: Iterable[Callable[[], Awaitable[T]]]) -> Sequence[T]:
+    free = asyncio.Semaphore(RESOLVES)
+
+    async def in_turn(work: Callable[[], Awaitable[T]]) -> T:
+        async with free:
+            return await work()
+
+    return await asyncio.gather(*map(in_turn, works))
 
 
 async def _once(command: NodeCommand) -> AsyncIterator[NodeCommand]:

@@ -10,14 +10,8 @@ from manager.planner import Transaction
 from manager.state import View
 from pyswarm import validate
 from pyswarm.errors import Conflict
-from pyswarm.objects import (
-    Node,
-    NodeState,
-    TaskState,
-)
-from pyswarm.specs import (
-    NodeSpec,
-)
+from pyswarm.objects import Node, NodeState, TaskState
+from pyswarm.specs import NodeSpec
 
 
 def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:

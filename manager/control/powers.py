@@ -84,12 +84,7 @@ def _of_field(container: ContainerSpec, field: dataclasses.Field[Any]) -> Iterab
 
 
 def _default(field: dataclasses.Field[Any]) -> Any:
-    return field.default if field.default is not dataclasses.MISSING else _made(field)
-
-
-def _made(field: dataclasses.Field[Any]) -> Any:
-    assert field.default_factory is not dataclasses.MISSING, "every field of a container has a default"
-    return field.default_factory()
+    return field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
 
 
 def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:

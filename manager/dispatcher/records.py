@@ -7,9 +7,7 @@ from dataclasses import replace
 
 from manager.dispatcher import registration
 from manager.planner import Transaction
-from pyswarm.api import (
-    SessionRequest,
-)
+from pyswarm.api import SessionRequest
 from pyswarm.errors import PermissionDenied, Removed
 from pyswarm.objects import (
     ManagerStatus,

@@ -11,14 +11,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import Protocol
 
 from manager.controller import Controller
 from manager.dispatcher import registration
+from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
@@ -78,15 +79,6 @@ LONE_PERIOD = 10.0
 tasks to."""
 QUEUE = 1_000
 """Deltas held for a node before its stream is cut, so that it starts again with a complete set."""
-
-
-class Tracker(Protocol):
-    """What turns commits into deltas per node (`manager.dispatcher.assignments`)."""
-
-    def open(self, view: View, node_id: str) -> Assignments: ...
-    def close(self, node_id: str) -> None: ...
-    def changed(self, change: Changed) -> None: ...
-    def collect(self, view: View) -> Mapping[str, Assignments]: ...
 
 
 @dataclass(slots=True, eq=False)
@@ -172,16 +164,14 @@ class Dispatcher:
         a description that cannot be believed."""
         registration.check(request)
         session = Session(self._ids.new_id(), peer.node_id, request.addr, self._clock.monotonic())
-        former = self._sessions.pop(peer.node_id, None)
-        if former is not None:
-            former.end()
+        self._drop(peer.node_id)
         self._sessions[peer.node_id] = session
-        self._unheard.pop(peer.node_id, None)
         try:
             try:
                 node = await self._controller.submit(lambda tx: register(tx, request, peer))
             except PermissionDenied:
-                self._forget(session)
+                if self._sessions.get(peer.node_id) is session:
+                    self._drop(peer.node_id)
                 raise
             yield self._session_message(session, node)
             while (message := await session.messages.get()) is not None:
@@ -190,9 +180,11 @@ class Dispatcher:
             session.cut = True
             session.end()
 
-    def _forget(self, session: Session) -> None:
-        if self._sessions.get(session.node_id) is session:
-            del self._sessions[session.node_id]
+    def _drop(self, node_id: str) -> None:
+        """End the node's session, and expect nothing of it any more."""
+        self._unheard.pop(node_id, None)
+        if session := self._sessions.pop(node_id, None):
+            session.end()
 
     def _session_message(self, session: Session, node: Node) -> SessionMessage:
         return SessionMessage(
@@ -225,11 +217,6 @@ class Dispatcher:
         session.period = max(session.period, period)
         return period
 
-    def _next_period(self, session: Session) -> float:
-        """The period to tell the agent now."""
-        session.period = self._period()
-        return session.period
-
     def _session(self, session_id: str, peer: Peer) -> Session:
         session = self._sessions.get(peer.node_id)
         if session is None or session.id != session_id:
@@ -239,14 +226,12 @@ class Dispatcher:
     async def heartbeat(self, request: HeartbeatRequest, peer: Peer) -> HeartbeatResponse:
         session = self._session(request.session_id, peer)
         session.last_beat = self._clock.monotonic()
-        return HeartbeatResponse(period=self._next_period(session), now=self._clock.now())
+        session.period = self._period()
+        return HeartbeatResponse(period=session.period, now=self._clock.now())
 
     async def leave(self, request: Empty, peer: Peer) -> Empty:
         """The node has left the cluster, or its machine goes off: its containers have ended, and it is Down at once."""
-        session = self._sessions.pop(peer.node_id, None)
-        if session is not None:
-            session.end()
-        self._unheard.pop(peer.node_id, None)
+        self._drop(peer.node_id)
         await self._controller.submit(lambda tx: mark_left(tx, peer.node_id))
         log.info("node %s has left", peer.node_id)
         return Empty()
@@ -325,15 +310,11 @@ class Dispatcher:
             session = self._sessions.get(node_id)
             if session is not None and not self._overdue(session, self._clock.monotonic()):
                 continue  # it has come back while another node's end was being written
-            if session is not None:
-                self._forget(session)
-                session.end()
-            self._unheard.pop(node_id, None)
+            self._drop(node_id)
             log.warning("node %s is down: no heartbeat", node_id)
             try:
-                answers = node_id in answering
                 await self._controller.submit(
-                    lambda tx, node_id=node_id, answers=answers: mark_down(tx, node_id, answers=answers)
+                    partial(mark_down, node_id=node_id, answers=node_id in answering)
                 )
             except Unavailable as error:
                 if node_id not in self._sessions:
@@ -406,7 +387,7 @@ class Dispatcher:
         if session is None:
             return
         if not isinstance(changed.after, Node):
-            self._sessions.pop(changed.obj.id).end()
+            self._drop(changed.obj.id)
         elif isinstance(changed.before, Node) and _tells(changed.before, changed.after):
             session.messages.put_nowait(self._session_message(session, changed.after))
 

@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from manager.keys import lock, proof
 from manager.keys.external_ca import Cfssl, Outside
-from manager.keys.sealer import Sealer
+from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import Signer, issued, signer_of
 from manager.raft.roles import versions
 from manager.raft.versions import check_group
@@ -54,14 +54,13 @@ class Authority:
         external CA that the spec names. Raises Invalid if that one cannot serve."""
         now = self._clock.now()
         tokens = JoinTokens(worker=pki.new_token_secret(), manager=pki.new_token_secret())
-        if root is None and spec.external_cas:
-            ca = RootCA(cert=_outside_root(spec.external_cas, now), join_tokens=tokens)
-            return Cluster(id=id, spec=spec, root_ca=ca, meta=Meta(created_at=now, updated_at=now))
-        if root is None:
-            root = pki.create_root(now)
-        else:
+        if root is not None:
             pki.check_root(root, now)
             proof.check_root(root, now)
+        elif spec.external_cas:
+            root = pki.KeyPair(_outside_root(spec.external_cas, now).encode(), b"")
+        else:
+            root = pki.create_root(now)
         ca = RootCA(cert=root.cert.decode(), key=self._sealer.seal(root.key), join_tokens=tokens)
         return Cluster(id=id, spec=spec, root_ca=ca, meta=Meta(created_at=now, updated_at=now))
 
@@ -157,7 +156,7 @@ class Authority:
             return replace(cluster, unlock_key=b"")
         if cluster.unlock_key and not rotate:
             return cluster
-        return replace(cluster, unlock_key=self._sealer.seal(lock.new_key()))
+        return replace(cluster, unlock_key=self._sealer.seal(new_key()))
 
     # ------------------------------------------------------------------------------------------ tokens
 

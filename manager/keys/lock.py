@@ -28,11 +28,6 @@ from pyswarm.nodeconfig import write_private
 PREFIX = "SWMKEY-1-"
 
 
-def new_key() -> bytes:
-    """256 bits of chance."""
-    return secrets.token_bytes(KEY_BYTES)
-
-
 def as_text(key: bytes) -> str:
     """`SWMKEY-1-...`, as Swarm writes it."""
     return PREFIX + base64.b64encode(key).decode().rstrip("=")

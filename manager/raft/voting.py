@@ -17,10 +17,7 @@ from pyswarm import nodeconfig
 from pyswarm.api import JoinRaftResponse
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.nodeconfig import SEAL_KEY, NodeConfig
-from pyswarm.rpc import (
-    Stub,
-    channel,
-)
+from pyswarm.rpc import Stub, channel
 
 log = logging.getLogger(__name__)
 

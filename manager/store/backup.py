@@ -21,7 +21,7 @@ import secrets
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from cryptography.exceptions import InvalidTag
@@ -29,10 +29,9 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 from google.protobuf.message import DecodeError
 
-from manager.store import Put, Store
-from manager.store.layout import in_parts
+from manager.store import Store
 from manager.store.schema import refuse_newer
-from pyswarm.errors import Conflict, Fatal, Invalid
+from pyswarm.errors import Fatal, Invalid
 from pyswarm.nodeconfig import write_private
 from pyswarm.objects import KINDS, Kind, Object, kind_of
 from pyswarm.wire import decode, encode
@@ -60,18 +59,6 @@ async def take(store: Store, now: float, seal_keys: Sequence[bytes] = ()) -> Bac
     """Everything as of one revision; the cluster works on meanwhile."""
     listing = await store.list()
     return Backup(now, listing.revision, listing.objects, tuple(seal_keys))
-
-
-async def restore(store: Store, backup: Backup) -> None:
-    """Write all objects into an empty store, under new versions. Raises Conflict if it is not empty. A
-    restore that failed half way left a store that is not empty: start over on a new one."""
-    if (await store.list()).objects:
-        raise Conflict(
-            "a backup can only be restored into an empty cluster: leave this one, then `pyswarm restore FILE`"
-        )
-    fresh = (Put(replace(obj, meta=replace(obj.meta, version=0))) for obj in backup.objects)
-    for part in in_parts(fresh):
-        await store.commit(part)
 
 
 def save(backup: Backup, path: Path, passphrase: str = "") -> None:

@@ -11,7 +11,7 @@ import pytest
 from manager.store import Put, backup, backup_images
 from manager.store.backup import MAGIC, Backup
 from manager.store.memory import MemoryStore
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster, Meta, Node, Object, Secret, Service, Task
 from pyswarm.specs import SecretSpec, ServiceSpec
 
@@ -24,18 +24,14 @@ OBJECTS: tuple[Object, ...] = (
 )
 
 
-async def test_restored_store_holds_the_same() -> None:
+async def test_backup_holds_what_the_store_does() -> None:
     store = MemoryStore()
     await store.commit([Put(obj) for obj in OBJECTS])
     taken = await backup.take(store, 5.0, [b"k" * 32])
     assert taken.revision == (await store.list()).revision
-    fresh = MemoryStore()
-    await backup.restore(fresh, backup.unpack(backup.pack(taken)))
-    restored = (await fresh.list()).objects
+    restored = backup.unpack(backup.pack(taken)).objects
     plain = [replace(o, meta=replace(o.meta, version=0)) for o in restored]
     assert plain == sorted(OBJECTS, key=lambda o: type(o).__name__.lower())
-    with pytest.raises(Conflict, match="empty cluster"):
-        await backup.restore(fresh, taken)
 
 
 def test_file_reads_back(tmp_path: Path) -> None:

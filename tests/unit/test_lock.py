@@ -10,7 +10,7 @@ import pytest
 from manager.keys import lock
 from manager.keys.ca import Authority
 from manager.keys.lock import Vault
-from manager.keys.sealer import Sealer
+from manager.keys.sealer import Sealer, new_key
 from manager.keys.sealer import new_key as new_seal_key
 from pyswarm import nodeconfig, pki
 from pyswarm.clock import SystemClock
@@ -48,7 +48,7 @@ def on_disk(config: NodeConfig) -> bytes:
 
 def test_locked_keys_are_on_the_disk_no_more(config: NodeConfig) -> None:
     node_key = config.cert("node.key")
-    opened, key = vault(config), lock.as_text(lock.new_key())
+    opened, key = vault(config), lock.as_text(new_key())
     sealer = opened.load()
     assert opened.follow(sealer, key)
     assert not opened.follow(sealer, key), "there is nothing to do the second time"
@@ -63,13 +63,13 @@ def test_locked_keys_are_on_the_disk_no_more(config: NodeConfig) -> None:
 
 def test_only_the_key_opens_it(config: NodeConfig) -> None:
     node_key, first = config.cert("node.key"), vault(config)
-    sealer, key = first.load(), lock.as_text(lock.new_key())
+    sealer, key = first.load(), lock.as_text(new_key())
     first.follow(sealer, key)
     (config.run / "node.key").unlink()  # as a reboot does
     with pytest.raises(Locked, match="pyswarm unlock"):
         config.cert("node.key")
     for wrong, error in (
-        (lock.as_text(lock.new_key()), PermissionDenied),
+        (lock.as_text(new_key()), PermissionDenied),
         (key[:-1], Invalid),
         ("SWMKEY-1-", Invalid),
         (key.removeprefix("SWMKEY-1-"), Invalid),
@@ -86,7 +86,7 @@ def test_only_the_key_opens_it(config: NodeConfig) -> None:
 
 def test_rotated_key_replaces_the_old_one(config: NodeConfig) -> None:
     opened = vault(config)
-    sealer, old, new = opened.load(), lock.as_text(lock.new_key()), lock.as_text(lock.new_key())
+    sealer, old, new = opened.load(), lock.as_text(new_key()), lock.as_text(new_key())
     opened.follow(sealer, old)
     assert opened.follow(sealer, new)
     with pytest.raises(PermissionDenied, match="from before"):
@@ -98,7 +98,7 @@ def test_without_autolock_they_lie_in_clear_again(config: NodeConfig) -> None:
     node_key, opened = config.cert("node.key"), vault(config)
     sealer = opened.load()
     assert not opened.follow(sealer, "")
-    opened.follow(sealer, lock.as_text(lock.new_key()))
+    opened.follow(sealer, lock.as_text(new_key()))
     assert opened.follow(sealer, "")
     assert not vault(config).locked
     assert vault(config).load().keys == sealer.keys
@@ -110,7 +110,7 @@ def test_without_autolock_they_lie_in_clear_again(config: NodeConfig) -> None:
 
 def test_a_lock_that_was_cut_off_half_way_is_made_up_for(config: NodeConfig) -> None:
     """Killed after the locked file was written and before the clear one was taken away."""
-    opened, key = vault(config), lock.as_text(lock.new_key())
+    opened, key = vault(config), lock.as_text(new_key())
     sealer = opened.load()
     opened.follow(sealer, key)
     sealer.save(config.state / nodeconfig.SEAL_KEY)
@@ -122,7 +122,7 @@ def test_a_lock_that_was_cut_off_half_way_is_made_up_for(config: NodeConfig) -> 
 
 
 def test_a_damaged_file_is_not_taken_for_a_wrong_key_of_another_kind(config: NodeConfig) -> None:
-    opened, key = vault(config), lock.as_text(lock.new_key())
+    opened, key = vault(config), lock.as_text(new_key())
     opened.follow(opened.load(), key)
     path = config.state / nodeconfig.LOCKED_KEYS
     path.write_bytes(path.read_bytes()[:-1])
