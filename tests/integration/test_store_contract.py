@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from manager.keys.sealer import Sealer, new_key
-from manager.store import Change, Delete, Deposed, Fence, Put, StaleWrite, Store, etcd
+from manager.store import Change, Delete, Deposed, Fence, Put, StaleWrite, Store, etcd_election
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import LEASE_REVOKE, TXN
 from manager.store.etcd_pb import rpc_pb2 as pb
@@ -128,7 +128,8 @@ async def test_a_candidate_whose_lease_ran_out_before_it_stood_stands_with_anoth
     try:
         await member.start()
         store = member.store()
-        enlist, leases = store._enlist, list[int]()  # pyright: ignore[reportPrivateUsage]
+        election = store._election  # pyright: ignore[reportPrivateUsage]
+        enlist, leases = election._enlist, list[int]()  # pyright: ignore[reportPrivateUsage]
 
         async def late(key: bytes, candidate: str, lease: int) -> int:
             leases.append(lease)
@@ -136,7 +137,7 @@ async def test_a_candidate_whose_lease_ran_out_before_it_stood_stands_with_anoth
                 await store.client.call(LEASE_REVOKE, pb.LeaseRevokeRequest(ID=lease))
             return await enlist(key, candidate, lease)
 
-        monkeypatch.setattr(store, "_enlist", late)
+        monkeypatch.setattr(election, "_enlist", late)
         async with asyncio.timeout(30), store.campaign("one", ttl=30) as leadership:
             await store.commit([Put(task("t"))], leadership.fence)
         assert len(leases) == 2
@@ -148,8 +149,8 @@ async def test_a_candidate_whose_lease_ran_out_before_it_stood_stands_with_anoth
 async def test_the_lead_of_a_store_that_has_grown_hangs_on_a_longer_lease(
     tmp_path: Path, root: KeyPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(etcd, "_SIZE_CHECK", 0.05)
-    monkeypatch.setattr(etcd, "_OBJECTS_A_SECOND", 10)
+    monkeypatch.setattr(etcd_election, "_SIZE_CHECK", 0.05)
+    monkeypatch.setattr(etcd_election, "_OBJECTS_A_SECOND", 10)
     member = Member(tmp_path, root)
     try:
         await member.start()

@@ -1,0 +1,389 @@
+"""The election over etcd: candidates queue with a key each, under a lease; the oldest key leads."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
+from contextlib import aclosing, asynccontextmanager
+
+from manager.store import (
+    NOT_LEADING,
+    Compacted,
+    Deposed,
+    Fence,
+    Leadership,
+    UntilGone,
+)
+from manager.store.etcd_client import LEASE_GRANT, LEASE_REVOKE, RANGE, TXN, EtcdClient
+from manager.store.etcd_pb import rpc_pb2 as pb
+from manager.store.layout import (
+    Keys,
+    successor,
+)
+from pyswarm.concurrency import Background, SingleFlight, beside, unbroken, until_first, within
+from pyswarm.errors import NotFound, Unavailable
+
+_OBJECTS_A_SECOND, _MOST_PATIENCE = 1000, 10.0
+"""A lease on the lead lives a second longer for so many objects in the store, up to so many seconds."""
+_SIZE_CHECK = 60.0
+"""Seconds between two looks at whether the store has outgrown the lease on the lead."""
+_EVICT = 0.4
+"""Seconds for one attempt to end another candidate's lease."""
+_RETRY = 0.2
+"""Seconds between a candidate's attempts while the store cannot be reached."""
+
+
+class Election:
+    """The part of `manager.store.Store` that is about who leads."""
+
+    def __init__(self, client: EtcdClient, keys: Keys, ended: Callable[[str], None]) -> None:
+        """`ended` is told the key of each candidacy of ours that is over."""
+        self._client = client
+        self._keys = keys
+        self._ended = ended
+        self._abandoned: set[int] = set()
+        """Leases that could not be given back yet."""
+
+    @asynccontextmanager
+    async def campaign(
+        self, candidate: str, ttl: float, until_gone: UntilGone | None
+    ) -> AsyncGenerator[Leadership, None]:
+        while True:
+            try:
+                await self._revoke_abandoned()
+                await self._supersede(candidate)
+                lease = await self._grant(max(ttl, await self._patience()))
+            except Unavailable:
+                await asyncio.sleep(_RETRY)
+                continue
+            try:
+                fence = await self._win(candidate, lease, until_gone)
+                if fence is not None:
+                    lease.watch_over(self._gone(fence))
+                    lease.tend(self._fit(fence, lease, ttl))
+                    yield _EtcdLeadership(fence, lease, self._confirm, self._client)
+                    return
+            finally:
+                await lease.drop()
+                for id in (lease.id, *(other.id for other in lease.others)):
+                    await self._revoke(id)
+                self._ended(self._keys.candidate(lease.id).decode())
+
+    async def _patience(self) -> float:
+        """Seconds that the lead of a cluster of this size should outlast silence: the larger it is, the more
+        its leader, its etcd and their machine have to do, and the more a change of the leader costs."""
+        request = pb.RangeRequest(
+            key=self._keys.objects, range_end=successor(self._keys.objects), count_only=True
+        )
+        found = await self._client.call(RANGE, request, repeatable=True)
+        return min(_MOST_PATIENCE, 1.0 + found.count / _OBJECTS_A_SECOND)
+
+    async def _fit(self, fence: Fence, lease: _Lease, silence: float) -> None:
+        """Hold the lead by another lease whenever one of another time is asked for, or the store has outgrown the
+        present one; until cancelled. `silence` is what was asked for at first."""
+        while True:
+            silence = await lease.next_wish(silence, _SIZE_CHECK)
+            try:
+                wanted = max(silence, await self._patience())
+                if abs(wanted - lease.ttl) >= 1.0:
+                    other = await self._grant(wanted)
+                    lease.others.append(other)  # both are renewed until it is known which one counts
+                    await self._hang(fence, other)
+                    await lease.replaced_by(other)
+                lease.met(silence)
+            except (Unavailable, NotFound):
+                await asyncio.sleep(_RETRY)
+
+    async def _hang(self, fence: Fence, lease: _Lease) -> None:
+        """Have the election key go with another lease. Commits see that it was written, and are sent again."""
+        key = fence.key.encode()
+        put = pb.PutRequest(key=key, ignore_value=True, lease=lease.id)
+        request = pb.TxnRequest(
+            compare=[_created(key, fence.create_revision)], success=[pb.RequestOp(request_put=put)]
+        )
+        while True:
+            try:
+                await self._client.call(TXN, request, repeatable=True)
+                return
+            except Unavailable:
+                await asyncio.sleep(_RETRY)
+
+    async def _grant(self, ttl: float) -> _Lease:
+        asked = asyncio.get_running_loop().time()
+        seconds = max(1, math.ceil(ttl))
+        answer = await self._client.call(LEASE_GRANT, pb.LeaseGrantRequest(TTL=seconds))
+        return _Lease(self._client, answer.ID, float(answer.TTL or seconds), asked)
+
+    async def _supersede(self, candidate: str) -> None:
+        """End what a former process of this candidate left (it was killed): its lease need not run out."""
+        for kv in await self._candidates():
+            if kv.value == candidate.encode():
+                await self._revoke_one(kv.lease, None)
+
+    async def _candidates(self) -> Sequence[pb.KeyValue]:
+        """All candidates' keys, the leader's first."""
+        request = pb.RangeRequest(
+            key=self._keys.election,
+            range_end=successor(self._keys.election),
+            sort_order=pb.RangeRequest.ASCEND,
+            sort_target=pb.RangeRequest.CREATE,
+        )
+        return (await self._client.call(RANGE, request, repeatable=True)).kvs
+
+    async def _win(self, candidate: str, lease: _Lease, until_gone: UntilGone | None) -> Fence | None:
+        """The fence once all older candidates are gone; None if the lease was lost while waiting."""
+        async with beside(self._queue(candidate, lease.id, until_gone), lease.lost.wait()) as (turn, lost):
+            await until_first(turn, lost)
+            return turn.result() if turn.done() and not lost.done() else None
+
+    async def _queue(self, candidate: str, lease: int, until_gone: UntilGone | None) -> Fence | None:
+        """Stand behind the candidates that are there and wait for each to go. None if etcd does not know the lease any
+        more: whoever renews it may not have heard of that yet."""
+        key = self._keys.candidate(lease)
+        while True:
+            try:
+                created = await self._enlist(key, candidate, lease)
+                while (ahead := await self._ahead(created)) is not None:
+                    await self._outlast(*ahead, until_gone)
+                return Fence(key.decode(), created)
+            except (Unavailable, Compacted):
+                await asyncio.sleep(_RETRY)
+            except NotFound:
+                return None
+
+    async def _enlist(self, key: bytes, candidate: str, lease: int) -> int:
+        """Write the candidate's key unless it is there; returns the revision of its creation."""
+        put = pb.PutRequest(key=key, value=candidate.encode(), lease=lease)
+        request = pb.TxnRequest(
+            compare=[_created(key, 0)],
+            success=[pb.RequestOp(request_put=put)],
+            failure=[pb.RequestOp(request_range=pb.RangeRequest(key=key))],
+        )
+        answer = await self._client.call(TXN, request)
+        if answer.succeeded:
+            return answer.header.revision
+        return answer.responses[0].response_range.kvs[0].create_revision
+
+    async def _outlast(self, ahead: pb.KeyValue, revision: int, until_gone: UntilGone | None) -> None:
+        """Until the candidate ahead has gone, or its lease was ended since there is nobody any more to renew it."""
+        until_deleted = self._until_deleted(ahead.key, revision)
+        if until_gone is None:
+            await until_deleted
+            return
+        async with beside(until_deleted, until_gone(ahead.value.decode())) as (deleted, gone):
+            await until_first(deleted, gone)
+            if not deleted.done():
+                gone.result()
+                async with beside(self._evict(ahead.lease)):
+                    await deleted
+            deleted.result()
+
+    async def _evict(self, lease: int) -> None:
+        """End the lease of a candidate that is gone: again and again, since etcd's members may just be electing
+        a leader of their own, and lose what they are asked meanwhile."""
+        request = pb.LeaseRevokeRequest(ID=lease)
+        while True:
+            with contextlib.suppress(Unavailable, NotFound):
+                await self._client.call(
+                    LEASE_REVOKE, request, repeatable=True, timeout=_EVICT, attempt=_EVICT
+                )
+                return
+            await asyncio.sleep(0.05)
+
+    async def _ahead(self, created: int) -> tuple[pb.KeyValue, int] | None:
+        """The candidate just before the one created at that revision, and the revision of this answer."""
+        request = pb.RangeRequest(
+            key=self._keys.election,
+            range_end=successor(self._keys.election),
+            max_create_revision=created - 1,
+            sort_order=pb.RangeRequest.DESCEND,
+            sort_target=pb.RangeRequest.CREATE,
+            limit=1,
+        )
+        answer = await self._client.call(RANGE, request, repeatable=True)
+        return (answer.kvs[0], answer.header.revision) if answer.kvs else None
+
+    async def _until_deleted(self, key: bytes, revision: int) -> None:
+        async with aclosing(self._client.watch(key, b"", revision + 1)) as revisions:
+            async for _, events in revisions:
+                if any(event.type == pb.Event.DELETE for event in events):
+                    return
+
+    async def _gone(self, fence: Fence) -> None:
+        """Returns when the election key was removed, by whomever."""
+        with contextlib.suppress(Compacted):
+            await self._until_deleted(fence.key.encode(), fence.create_revision)
+
+    async def _confirm(self, fence: Fence) -> None:
+        """That the fence holds now, which a majority of the members answers for."""
+        found = (await self._client.read(pb.RangeRequest(key=fence.key.encode(), keys_only=True))).kvs
+        if not found or found[0].create_revision != fence.create_revision:
+            raise Deposed(NOT_LEADING)
+
+    async def _revoke(self, lease: int) -> None:
+        """Give the lease back at once; if that fails, remember it for the next campaign."""
+        self._abandoned.add(lease)
+        with contextlib.suppress(Unavailable):
+            await unbroken(self._revoke_abandoned(timeout=1.0))
+
+    async def _revoke_abandoned(self, timeout: float | None = None) -> None:
+        for lease in sorted(self._abandoned):
+            await self._revoke_one(lease, timeout)
+            self._abandoned.discard(lease)
+
+    async def _revoke_one(self, lease: int, timeout: float | None) -> None:
+        request = pb.LeaseRevokeRequest(ID=lease)
+        with contextlib.suppress(NotFound):
+            await self._client.call(LEASE_REVOKE, request, repeatable=True, timeout=timeout)
+
+    async def leader(self) -> str | None:
+        candidates = await self._candidates()
+        return candidates[0].value.decode() if candidates else None
+
+    async def leaders(self) -> AsyncGenerator[str | None, None]:
+        """The leader now and at each change. Waits while the store cannot be reached."""
+        seen: list[str | None] = []
+        prefix = self._keys.election
+        while True:
+            try:
+                request = pb.RangeRequest(key=prefix, range_end=successor(prefix))
+                answer = await self._client.call(RANGE, request, repeatable=True)
+                candidates = {kv.key: (kv.create_revision, kv.value.decode()) for kv in answer.kvs}
+                async for leader in self._leaders_from(candidates, answer.header.revision + 1):
+                    if seen != [leader]:
+                        seen = [leader]
+                        yield leader
+            except Compacted:
+                continue
+            except Unavailable:
+                if self._client.closed:
+                    raise
+                await asyncio.sleep(_RETRY)
+
+    async def _leaders_from(
+        self, candidates: dict[bytes, tuple[int, str]], start: int
+    ) -> AsyncGenerator[str | None, None]:
+        prefix = self._keys.election
+        yield min(candidates.values())[1] if candidates else None
+        async with aclosing(self._client.watch(prefix, successor(prefix), start)) as revisions:
+            async for _, events in revisions:
+                for event in events:
+                    if event.type == pb.Event.DELETE:
+                        candidates.pop(event.kv.key, None)
+                    else:
+                        candidates[event.kv.key] = (event.kv.create_revision, event.kv.value.decode())
+                yield min(candidates.values())[1] if candidates else None
+
+
+def _created(key: bytes, revision: int) -> pb.Compare:
+    """That the key was created at this revision; 0: that it is not there."""
+    return pb.Compare(key=key, target=pb.Compare.CREATE, result=pb.Compare.EQUAL, create_revision=revision)
+
+
+class _Lease:
+    """A lease that is kept alive until it is dropped. `lost` is set when that could not be done in time."""
+
+    def __init__(self, client: EtcdClient, id: int, ttl: float, asked: float) -> None:
+        """`asked` is the event loop's time at which the lease was asked for."""
+        self.id = id
+        self.lost = asyncio.Event()
+        self.ttl = ttl
+        """Seconds of silence that are outlasted."""
+        self.others: list[_Lease] = []
+        """Leases that were to stand in for this one."""
+        self._counts = self
+        self._wish: tuple[float, asyncio.Future[None]] | None = None
+        """Seconds of silence that are to be outlasted, and who waits for that."""
+        self._wished = asyncio.Event()
+        self._renewals = client.keep_alive(id, ttl, asked, self.lost.set)
+        self._tended = Background()
+
+    def watch_over(self, ending: Coroutine[None, None, object]) -> None:
+        """The lease counts as lost when `ending` returns."""
+        self.tend(self._until(ending))
+
+    def tend(self, work: Coroutine[None, None, None]) -> None:
+        """Do some work for as long as the lease is held."""
+        self._tended.start(work, f"tend lease {self.id:x}")
+
+    async def wish(self, silence: float) -> None:
+        """Returns once so many seconds of silence are outlasted. Raises Deposed. For one at a time."""
+        done = asyncio.get_running_loop().create_future()
+        self._wish = silence, done
+        self._wished.set()
+        async with beside(self.lost.wait()) as (lost,):
+            await until_first(done, lost)
+        if self.lost.is_set():
+            raise Deposed("this manager does not lead any more")
+
+    async def next_wish(self, last: float, timeout: float) -> float:
+        """The next wish that is not met, or the last one again after `timeout` seconds."""
+        await within(timeout, self._wished.wait())
+        return last if self._wish is None else self._wish[0]
+
+    def met(self, silence: float) -> None:
+        if self._wish is not None and self._wish[0] == silence:
+            if not self._wish[1].done():
+                self._wish[1].set_result(None)
+            self._wish = None
+            self._wished.clear()
+
+    async def replaced_by(self, other: _Lease) -> None:
+        """It counts from now on, and the one that did is let go."""
+        former, self._counts, self.ttl = self._counts, other, other.ttl
+        self.watch_over(other.lost.wait())
+        await former.let_go()
+
+    async def let_go(self) -> None:
+        """Stop renewing, which is no loss."""
+        await self._renewals.close()
+
+    async def _until(self, ending: Coroutine[None, None, object]) -> None:
+        try:
+            await ending
+        finally:
+            self.lost.set()
+
+    async def drop(self) -> None:
+        """Stop renewing."""
+        await self._tended.end()
+        for other in self.others:
+            await other.drop()
+        await self.let_go()
+
+
+class _EtcdLeadership:
+    """`Leadership`. Those who ask at the same time whether it holds share a question to etcd, one that is put after
+    they have asked."""
+
+    def __init__(
+        self,
+        fence: Fence,
+        lease: _Lease,
+        confirm: Callable[[Fence], Coroutine[None, None, None]],
+        client: EtcdClient,
+    ) -> None:
+        self.fence = fence
+        self.one_member = client.one_member
+        self._lease = lease
+        self._confirm = confirm
+        self._questions = SingleFlight[int, None]()
+        """By how many were put before each."""
+        self._put = 0
+        self._turn = asyncio.Lock()
+
+    async def lost(self) -> None:
+        await self._lease.lost.wait()
+
+    async def outlast(self, silence: float) -> None:
+        await self._lease.wish(silence)
+
+    async def confirm(self) -> None:
+        await self._questions.do(self._put, self._ask)
+
+    async def _ask(self) -> None:
+        async with self._turn:
+            self._put += 1
+            await self._confirm(self.fence)
