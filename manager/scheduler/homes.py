@@ -1,7 +1,8 @@
 """Where the data of named volumes are, and which tasks have to go there.
 
 A named volume is one thing in the cluster. Its home (`Volume.node_id`) is the node of the first task that may write to
-it; from then on all tasks with the volume go there, and wait where they cannot. No home have
+it, or of a reader that is the first of all to have it; from then on all tasks with the volume go there, and wait where
+they cannot. No home have
 
 - volumes of which the content is elsewhere: NFS, CIFS, a directory or device of the node, a tmpfs (`device` or `type`
   among the driver's options);
@@ -21,7 +22,8 @@ from dataclasses import replace
 from manager.state import View
 from pyswarm.labels import ANONYMOUS
 from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, volume_name
-from pyswarm.specs import Driver, Mount, VolumeSpec
+from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
+from pyswarm.tasks import live
 
 
 class Homes:
@@ -69,7 +71,16 @@ class Homes:
             return None
         if spread_out(self._view, name, record):
             return replace(record, scattered=True)
+        if not _writes(task.spec, name) and not self._comes_first(task, name):
+            return None
         return replace(record, node_id=task.node_id, anywhere=False)
+
+    def _comes_first(self, task: Task, name: str) -> bool:
+        """Whether a task that only reads the volume may give it its home, which spares readers a move when the writer
+        comes: not if that would drive away others."""
+        view = self._view
+        others = (t for s in view.services_with_volume(name) for t in view.tasks_of_service(s.id))
+        return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
 
     def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
         """Like the volume that the service names, if there is a record of it, or else as the mount says."""
@@ -113,12 +124,11 @@ def held_up(view: View, volume: str, node_id: str, reason: str) -> str:
 
 def writers(view: View, name: str) -> Sequence[Service]:
     """Services that may write to the volume."""
-    return [service for service in view.services_with_volume(name) if _writes(service, name)]
+    return [s for s in view.services_with_volume(name) if not s.pending_delete and _writes(s.spec.task, name)]
 
 
-def _writes(service: Service, name: str) -> bool:
-    mounts = service.spec.task.container.mounts
-    return not service.pending_delete and any(m.source == name and not m.read_only for m in mounts)
+def _writes(spec: TaskSpec, name: str) -> bool:
+    return any(m.source == name and not m.read_only for m in spec.container.mounts)
 
 
 def spread_out(view: View, name: str, volume: Volume | None) -> bool:

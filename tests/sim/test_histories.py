@@ -35,6 +35,7 @@ RARE = {
     635842: "an update's task fails on a node that has just been paused",
     710508: "a start-first task gets running on the only node that fits, which has just been paused",
     718694: "a paused rollback has empty slots, which are no reason to go on",
+    730211: "a volume that was only read is to be written to, during an update that starts first",
 }
 
 
