@@ -20,8 +20,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from manager.state import View
+from pyswarm.constraints import node_matches
 from pyswarm.labels import ANONYMOUS
-from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume, volume_name
+from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume, volume_name
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
 from pyswarm.tasks import live
 
@@ -77,8 +78,11 @@ class Homes:
 
     def _comes_first(self, task: Task, name: str) -> bool:
         """Whether a task that only reads the volume may give it its home, which spares readers a move when the writer
-        comes: not if that would drive away others."""
-        view = self._view
+        comes: not if that would drive away others, or keep a writer out."""
+        view, node = self._view, self._view.get(Node, task.node_id)
+        wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
+        if node is None or not node_matches(wanted, node):
+            return False
         others = (t for s in view.services_with_volume(name) for t in view.tasks_of_service(s.id))
         return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
 
