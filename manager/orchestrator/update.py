@@ -41,6 +41,7 @@ from pyswarm.tasks import (
     held_up,
     running,
     running_since,
+    slot_key,
     updating,
 )
 
@@ -83,7 +84,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     failures = [task for slot in (*slots, *resting) if (task := _failure(context, slot, status)) is not None]
     stuck = _stuck(context, slots, flights, status)
     if _too_many(context, status, len(failures) + len(stuck)):
-        _act_on_failure(context, status, _reason(context, slots, failures, stuck))
+        _act_on_failure(context, status, _reason(context, slots, status, failures, stuck))
         return
     for task in stuck:
         _give_up_waiting(context, (*slots, *resting), task)
@@ -277,19 +278,16 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, reason: str) 
 
 
 def _reason(
-    context: ServiceContext, slots: Sequence[Slot], failures: Sequence[Task], stuck: Sequence[Task]
+    context: ServiceContext,
+    slots: Sequence[Slot],
+    status: UpdateStatus,
+    failures: Sequence[Task],
+    stuck: Sequence[Task],
 ) -> str:
     if failures:
-        first = failures[0]
-        culprit = next(
-            (
-                t
-                for slot in slots
-                for t in slot.tasks
-                if t.slot == first.slot and t.rollout in ROLLED_OUT and t.status.state in SELF_ENDED
-            ),
-            first,
-        )
+        tried = (t for slot in slots if slot.key == slot_key(failures[0]) for t in slot.tasks)
+        own = (t for t in tried if t.rollout in ROLLED_OUT and _own(t, status) and context.clean(t))
+        culprit = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
         detail = f": {culprit.status.err}" if culprit.status.err else ""
         return f"failure or early termination of task {culprit.id}{detail}"
     task = stuck[0]
