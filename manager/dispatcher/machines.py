@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import Changed, View
+from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, NodeState
 
 PERIOD = 2.0
@@ -59,7 +61,8 @@ class SilentMachines:
         for id, address in addresses.items():
             self._silences[id] = 0 if address in there else self._silences[id] + 1
             if self._silences[id] >= SILENCES:
-                await self._controller.submit(lambda tx, id=id: _gone(tx, id))
+                with suppress(Conflict, Unavailable):  # the next look does it
+                    await self._controller.submit(lambda tx, id=id: _gone(tx, id))
 
     def _addresses(self, view: View) -> dict[str, str]:
         """Of the machines to look at. The others are not followed any more."""

@@ -23,7 +23,7 @@ from pyswarm.api import (
     SessionMessage,
     UpdateStatusRequest,
 )
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -184,6 +184,21 @@ async def test_a_machine_without_an_agent_is_followed_until_it_does_not_answer(
             while {"10.0.0.8"} not in looks:  # noqa: ASYNC110
                 await asyncio.sleep(0.005)
             assert (await leader.node("n2")).status.answers
+
+
+async def test_a_machines_end_is_written_down_when_the_store_is_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(machines, "PERIOD", 0.01)
+
+    async def nobody(hosts: Collection[str]) -> Collection[str]:
+        return ()
+
+    silent = replace(node("n1"), status=NodeStatus(state=NodeState.DOWN, answers=True, addr="10.0.0.7"))
+    async with leading(objects=[silent]) as leader:
+        leader.store.refuse(Unavailable("no answer from etcd in time"))
+        async with beside(machines.SilentMachines(leader.controller, nobody).run()) as (following,):
+            while (await leader.node("n1")).status.answers:
+                await until_first(following, timeout=0.005)
+                assert not following.done(), "it would take the manager with it"
 
 
 async def test_a_node_that_has_left_is_down_at_once() -> None:
