@@ -46,11 +46,10 @@ class Meter(Mapping[str, TaskUse]):
         self._use: dict[str, TaskUse] = {}
 
     def __getitem__(self, task_id: str) -> TaskUse:
-        stats = self.stats.get(task_id)
-        if stats is None:
-            self._before.pop(task_id, None)
-            self._use.pop(task_id, None)
-            raise KeyError(task_id)
+        if len(self._before) > 2 * len(self.stats):  # nobody asks about tasks that have ended
+            self._before = {id: stats for id, stats in self._before.items() if id in self.stats}
+            self._use = {id: use for id, use in self._use.items() if id in self.stats}
+        stats = self.stats[task_id]
         before = self._before.get(task_id)
         if before is None or stats.timestamp > before.timestamp:
             self._before[task_id] = stats

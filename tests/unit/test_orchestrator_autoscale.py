@@ -120,3 +120,12 @@ def test_the_meter_averages_between_looks() -> None:
     del stats["t"]
     assert meter.get("t") is None
     assert list(meter) == [] and len(meter) == 0
+
+
+def test_the_meter_keeps_nothing_of_tasks_that_have_ended() -> None:
+    """Nobody asks about those any more."""
+    meter = Meter()
+    for number in range(100):
+        meter.stats = {f"t{number}": ContainerStats(task_id=f"t{number}", timestamp=100.0)}
+        meter.get(f"t{number}")
+    assert len(meter._before) <= 3  # pyright: ignore[reportPrivateUsage]
