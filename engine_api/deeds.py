@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import signal
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
 from contextlib import contextmanager
@@ -81,13 +80,6 @@ def to_image(call: Call, action: str, id: str, name: str = "") -> None:
 def on_network(call: Call, network: Network, action: str, container: Container) -> None:
     """Tell of a container that came to a network or left it while it runs."""
     tell(call, "network", action, network.id, membership(network, container))
-
-
-def signal_number(name: str) -> str:
-    """As events have it: `SIGTERM` and `TERM` are 15."""
-    plain = name.upper().removeprefix("SIG")
-    found = getattr(signal, f"SIG{plain}", None)
-    return str(int(found)) if isinstance(found, signal.Signals) else plain
 
 
 # ------------------------------------------------------------------------------------------- by their answers

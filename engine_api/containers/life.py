@@ -9,6 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from signal import SIGKILL
 
 from aiohttp import web
 
@@ -20,7 +21,7 @@ from engine_api.containers.followers import served
 from engine_api.containers.look import find, live, refreshed
 from engine_api.containers.view import Container, containers, exit_code
 from engine_api.containers.watch import PATIENCE, NotStarted, end, removal, seen, started
-from engine_api.deeds import in_container, signal_number
+from engine_api.deeds import in_container
 from engine_api.structs.fields import as_object
 from pyswarm import nodes
 from pyswarm.client import Client
@@ -41,6 +42,7 @@ from pyswarm.node_commands import (
 )
 from pyswarm.objects import Service
 from pyswarm.pruning import chosen
+from pyswarm.signals import signal_number
 from pyswarm.specs import ServiceSpec
 from pyswarm.volumes import mounted
 
@@ -175,8 +177,9 @@ async def kill(call: Call) -> web.Response:
     except Conflict as error:
         raise Conflict(f"cannot kill container: {ref}: {error}") from None
     name = call.text("signal") or "SIGKILL"
-    in_container(call, container, "kill", signal=signal_number(name))
-    if not _deadly(name):
+    number = signal_number(name)
+    in_container(call, container, "kill", signal=str(number))
+    if number != SIGKILL:
         await signal(call.client, container, name)
         return done(204)
     async with beside(end(call.client, container)) as (ended,):
@@ -186,10 +189,6 @@ async def kill(call: Call) -> web.Response:
             await change(call.client, container.service, _stopped)
         await until_first(ended, timeout=PATIENCE)
     return done(204)
-
-
-def _deadly(name: str) -> bool:
-    return name.upper().removeprefix("SIG") in ("KILL", "9")
 
 
 async def restart(call: Call) -> web.Response:
