@@ -94,8 +94,11 @@ class Call:
     def size(self) -> tuple[int, int]:
         """Rows and columns of the client's terminal."""
         for name, what in (("h", "height"), ("w", "width")):
-            if not self.text(name).isdecimal():
-                raise Invalid(f'invalid resize {what} "{self.text(name)}": write a whole number')
+            text = self.text(name)
+            if not text.removeprefix("-").isdecimal():
+                raise Invalid(f'invalid resize {what} "{text}": invalid syntax')
+            if not 0 <= self.number(name) < 1 << 32:
+                raise Invalid(f'invalid resize {what} "{text}": value out of range')
         return self.number("h"), self.number("w")
 
     def moment(self, name: str) -> float:

@@ -18,7 +18,7 @@ from engine_api.event_memory import Memory
 from engine_api.lasting import Trouble
 from pyswarm.client import ending
 from pyswarm.concurrency import beside
-from pyswarm.errors import Unavailable
+from pyswarm.errors import Invalid, Unavailable
 
 PAST = 0.5
 """Seconds that the cluster's past has to come, so that it is told in order with this process's."""
@@ -29,6 +29,10 @@ async def events(call: Call) -> web.StreamResponse:
     answer's head hears of all that happens from then on."""
     filters = checked(call.filters())
     known, since = call.request.app[KEY], call.moment("since")
+    if 0 < call.moment("until") < since:
+        raise Invalid(
+            f"`since` time ({call.text('since')}) cannot be after `until` time ({call.text('until')})"
+        )
     person = caller(call.request)
     # What clients did to containers and images is not told apart by stacks.
     stranger = person is not None and person.role == "user"

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from engine_api import structs, versions
 from engine_api.call import Call, Route, answer, done
-from engine_api.containers.look import image_of, refreshed
+from engine_api.containers.look import image_of, no_image, refreshed
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, sent, told
 from engine_api.transfers import tagged, tags_here
@@ -72,7 +72,7 @@ async def _inspected(call: Call, name: str) -> Image:
     try:
         found = await nodes.ask(call.client, InspectImage(name=name))
     except NotFound:
-        raise NotFound(f"No such image: {tagged(name)}") from None
+        raise no_image(name) from None
     own = found.get("Os"), found.get("Architecture")
     asked = [
         set(re.findall(r"\w+", text)) for key in ("platform", "platforms") for text in call.texts(key) if text

@@ -142,6 +142,8 @@ def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
     for key, value in pairs:
         if key in _VALUES and value not in _VALUES[key]:
             raise Invalid(f"invalid filter '{key}={value}': choose one of {', '.join(_VALUES[key])}")
+        if key == "exited" and not value.removeprefix("-").isdecimal():
+            raise Invalid(f"invalid filter 'exited={value}': write an exit code")
 
 
 def any_state(pairs: Sequence[tuple[str, str]]) -> bool:

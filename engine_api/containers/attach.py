@@ -68,6 +68,8 @@ async def _attachable(call: Call) -> Container:
     container = await find(call.client, call.part("id"))
     if not container.running and container.service is None:
         raise Conflict(f"container {container.name} does not run any more")
+    if container.state == "paused":
+        raise Conflict(f"container {call.part('id')} is paused, unpause the container before attach")
     return container
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -9,7 +10,7 @@ from aiohttp import web
 
 from engine_api.call import Call, Route, answer
 from engine_api.containers import asked, free_ports, host_config, naming, refusals, view
-from engine_api.containers.look import find
+from engine_api.containers.look import find, no_image
 from engine_api.containers.view import Container
 from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm import nodes
@@ -21,7 +22,6 @@ from pyswarm.labels import ANONYMOUS
 from pyswarm.names import random_name
 from pyswarm.node_commands import InspectImage
 from pyswarm.objects import Cluster, Node, Service
-from pyswarm.references import tagged
 from pyswarm.specs import Driver, ServiceSpec
 
 
@@ -36,10 +36,14 @@ async def create(call: Call) -> web.Response:
     name = call.text("name").removeprefix("/") or random_name(RandomIds())
     naming.check(name)
     host = free_ports.settled(as_object(body.get("HostConfig"), "HostConfig"))
+    refusals.check(body, host)
     own = known.get("Config") or {}
     spec = host_config.service_spec(name, {**body, "HostConfig": host}, node, own)
-    entrypoint, command = host_config.command_line(spec.task.container, own)
-    warnings = refusals.check(body, host, [*entrypoint, *command])
+    if not any(map(any, host_config.command_line(spec.task.container, own))):
+        raise Invalid("no command specified")
+    if share := spec.task.resources.limits.nano_cpus:
+        whole = (await call.client.get(Node, "self")).description.resources.nano_cpus
+        refusals.processors(share, math.ceil(whole / 1e9) or share)
     spec = _with_own_volumes(await _with_log_driver(call.client, spec))
     try:
         spec = await _joined(call.client, spec)
@@ -49,7 +53,7 @@ async def create(call: Call) -> web.Response:
             made = await call.client.create(spec, resolve_image="never")
     except NotFound as error:
         raise Invalid(str(error)) from None  # at a 404 docker's client pulls the image, whatever is missing
-    return answer({"Id": made.id, "Warnings": warnings}, 201)
+    return answer({"Id": made.id, "Warnings": refusals.warnings(host)}, 201)
 
 
 async def _image(client: Client, name: str) -> Json:
@@ -57,7 +61,7 @@ async def _image(client: Client, name: str) -> Json:
     try:
         return await nodes.ask(client, InspectImage(name=name))
     except NotFound:
-        raise NotFound(f"No such image: {tagged(name)}") from None
+        raise no_image(name) from None
 
 
 def _check_platform(name: str, image: Json, wanted: str) -> None:
@@ -108,6 +112,9 @@ async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:
     kind, _, ref = container.network_mode.partition(":")
     if kind == "container":
         container = replace(container, network_mode=f"container:{(await find(client, ref)).id}")
+    for mode in (container.pids_mode, container.ipc_mode):
+        if mode.startswith("container:"):
+            await find(client, mode.removeprefix("container:"))
     links = await linked(client, container.links, strict=not spec.task.networks)
     mounts = {each.target: each for each in container.mounts}
     for text in container.volumes_from:
@@ -127,9 +134,9 @@ async def linked(client: Client, links: Sequence[str], *, strict: bool = False) 
         name, _, alias = link.partition(":")
         try:
             name = (await find(client, name)).name
-        except NotFound:
+        except NotFound as error:
             if strict:
-                raise
+                raise NotFound(f"could not get container for {name}: {error}") from None
         found.append(f"{name}:{alias or name}")
     return tuple(found)
 

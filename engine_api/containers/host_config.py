@@ -192,11 +192,9 @@ def _words(config: Json, name: str) -> tuple[str, ...] | None:
 
 
 def _host(text: str) -> str:
-    """`name:address` (or `name=address`) as /etc/hosts has it."""
-    name, _, address = text.partition("=") if "=" in text else text.partition(":")
-    if not name or not address:
-        raise Invalid(f"HostConfig.ExtraHosts: {text!r}: write NAME:ADDRESS")
-    return f"{address.strip('[]')} {name}"
+    """As /etc/hosts has it."""
+    name, address = refusals.extra_host(text)
+    return f"{address} {name}"
 
 
 def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
@@ -263,6 +261,7 @@ def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
             "Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time"
         )
     refusals.limits(host)
+    refusals.restart(changes)
     policy = as_object(changes.get("RestartPolicy"), "RestartPolicy")
     return replace(
         spec, resources=_resources(host), restart=_restart(policy) if policy.get("Name") else spec.restart
@@ -297,7 +296,11 @@ def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
     found = [bind(text) for text in as_texts(host.get("Binds"), "HostConfig.Binds")]
     found += as_each(host.get("Mounts"), "HostConfig.Mounts", read_mount)
     found += [_tmpfs(*each) for each in as_labels(host.get("Tmpfs"), "HostConfig.Tmpfs").items()]
-    taken = {posixpath.normpath(each.target) for each in found}
+    taken: dict[str, Mount] = {}
+    for each in found:
+        # One that is said twice is none too many: earlier releases showed it among the binds and the mounts.
+        if taken.setdefault(posixpath.normpath(each.target), each).source != each.source:
+            raise Invalid(f"Duplicate mount point: {each.target}")
     free = dict.fromkeys(path for path in map(posixpath.normpath, volumes) if path not in taken)
     found += [Mount(type="volume", target=path) for path in free]
     _check_drivers(found, as_text(host.get("VolumeDriver"), "HostConfig.VolumeDriver"))
@@ -320,8 +323,10 @@ def bind(text: str) -> Mount:
     source, target = (parts[0], parts[1]) if len(parts) > 1 else ("", "")
     options = parts[2].split(",") if len(parts) == 3 else []
     unknown = [each for each in options if each not in _BIND_OPTIONS and each not in _PROPAGATION]
-    if len(parts) > 3 or unknown or not source or not target.startswith("/"):
-        raise Invalid(f"HostConfig.Binds: {text!r}: write SOURCE:/TARGET[:ro]")
+    if unknown or {"ro", "rw"} <= set(options):
+        raise Invalid(f"HostConfig.Binds: invalid mode: {parts[2]}")
+    if len(parts) > 3 or not source or not target.startswith("/"):
+        raise Invalid(f"HostConfig.Binds: invalid volume specification: {text!r}: write SOURCE:/TARGET[:ro]")
     read_only = "ro" in options
     if source.startswith("/"):
         propagation = next((each for each in options if each in _PROPAGATION), "")
@@ -361,8 +366,9 @@ def _ports(config: Json, host: Json, exposed: Sequence[str]) -> tuple[PortConfig
 
 def _port(name: str, published: str, address: str) -> PortConfig:
     target, _, protocol = name.partition("/")
-    if not target.isdecimal() or (published and not published.isdecimal()):
-        raise Invalid(f"invalid port {published}:{name}: write one number for each")
+    for number in (target, published or "0"):
+        if not number.isdecimal() or len(number) > 5 or int(number) > 65535:
+            raise Invalid(f'invalid port specification: "{number}": write a number up to 65535')
     if protocol not in ("", "tcp", "udp", "sctp"):
         raise Invalid(f"invalid port {name}: the protocol is tcp, udp or sctp")
     return PortConfig(

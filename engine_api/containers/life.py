@@ -14,7 +14,7 @@ from signal import SIGKILL
 from aiohttp import web
 
 from engine_api.call import Call, Route, answer, begun, done
-from engine_api.containers import asked, host_config, naming
+from engine_api.containers import asked, host_config, naming, refusals
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.changing import by_hand, change, changeable
 from engine_api.containers.followers import served
@@ -42,10 +42,11 @@ from pyswarm.node_commands import (
 )
 from pyswarm.objects import Service
 from pyswarm.pruning import chosen
-from pyswarm.signals import signal_number
 from pyswarm.specs import ServiceSpec
 from pyswarm.volumes import mounted
 
+NO_BODY = 7
+"""Bytes of a body that says nothing, as dockerd counts: `null` or `{}`, and some blanks."""
 OF_CONTAINER = "pyswarm.container"
 """On a config that holds a file which an earlier release copied into a container before its start: the container's
 id."""
@@ -56,6 +57,10 @@ id."""
 
 async def start(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
+    if (call.request.content_length or 0) > NO_BODY:
+        raise Invalid(
+            "starting container with non-empty request body is not possible: say it when it is created"
+        )
     if container.state == "paused":
         raise Conflict("cannot start a paused container, try unpause instead")
     if container.running:
@@ -134,8 +139,15 @@ async def stop(call: Call) -> web.Response:
         return done(204)
     if not container.running:
         return done(304)
-    await _stop(call.client, container, _grace(call), call.text("signal"))
+    await _stop(call.client, container, _grace(call), _how(call))
     return done(204)
+
+
+def _how(call: Call) -> str:
+    """The signal to stop with; "" is the container's own. Raises Invalid."""
+    if name := call.text("signal"):
+        refusals.signal(name)
+    return name
 
 
 def _grace(call: Call) -> float | None:
@@ -177,7 +189,7 @@ async def kill(call: Call) -> web.Response:
     except Conflict as error:
         raise Conflict(f"cannot kill container: {ref}: {error}") from None
     name = call.text("signal") or "SIGKILL"
-    number = signal_number(name)
+    number = refusals.signal(name)
     in_container(call, container, "kill", signal=str(number))
     if number != SIGKILL:
         await signal(call.client, container, name)
@@ -198,7 +210,7 @@ async def restart(call: Call) -> web.Response:
         await begin(call, container, by_hand(container, "its service starts it"))
         return done(204)
     task = live(container)
-    question = Restart(task=task.id, timeout=_grace(call), signal=call.text("signal"))
+    question = Restart(task=task.id, timeout=_grace(call), signal=_how(call))
     try:
         await nodes.ask(call.client, question, node=task.node_id)
     except Unavailable:
@@ -269,10 +281,10 @@ async def remove(call: Call) -> web.Response:
         return await unlink(call)
     client, container = call.client, await find(call.client, call.part("id"))
     if container.state in LIVE and not call.flag("force"):
-        raise Conflict(
-            f'cannot remove container "{container.name}": container is {container.state}: stop the container before '
-            "removing or force remove"
-        )
+        way_out = ": stop the container before removing or force remove"
+        if container.state == "paused":
+            way_out = " and must be unpaused first"
+        raise Conflict(f'cannot remove container "{container.name}": container is {container.state}{way_out}')
     if container.service is None and container.running:
         await signal(client, container, "SIGKILL")
         return done(204)

@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 from aiohttp import web
 
 from engine_api import lasting, logs
-from engine_api.call import Call, Route, answer, begun
+from engine_api.call import Call, Route, answer, begun, refusal
 from engine_api.containers import view
 from engine_api.containers.followers import following
 from engine_api.containers.view import Container
@@ -26,10 +26,11 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import Client, whole_lines
 from pyswarm.concurrency import beside, both, until_first
 from pyswarm.container_state import LIVE
-from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.log_position import Position
 from pyswarm.node_commands import Changes, Health, InspectImage, Sizes, Stats, Top
 from pyswarm.objects import ContainerStats, Node, Service, Task
+from pyswarm.references import parse, tagged
 from pyswarm.tasks import last_made
 
 PAUSE = 1.0
@@ -64,6 +65,15 @@ def live(container: Container) -> Task:
     if container.task is None or not container.running:
         raise Conflict(f"container {container.id} is not running")
     return container.task
+
+
+def no_image(name: str) -> PyswarmError:
+    """Why a name means no image here, in docker's words: at NotFound its clients pull it."""
+    try:
+        parse(name)
+    except Invalid as error:
+        return error
+    return NotFound(f"No such image: {tagged(name)}")
 
 
 async def image_of(client: Client, container: Container) -> Json:
@@ -128,6 +138,9 @@ async def inspect(call: Call) -> web.Response:
 async def show_logs(call: Call) -> web.StreamResponse:
     """All that a container has said, of one made by hand since it was made; with `follow` until it ends."""
     container = await find(call.client, call.part("id"))
+    driver = container.spec.log_driver
+    if driver is not None and driver.name == "none":
+        return refusal(501, "configured logging driver does not support reading")
     with following(call, container.id) if call.flag("follow") else nullcontext():
         return await _logs(call, container)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from engine_api.containers.refusals import check
+from engine_api.containers.refusals import check, warnings
 from pyswarm.errors import Invalid
 
 MIB = 1 << 20
@@ -32,19 +32,24 @@ MIB = 1 << 20
         ({}, {"CpuPeriod": 10}, "CPU cfs period"),
         ({}, {"BlkioWeight": 5}, "blkio weight"),
         ({}, {"OomScoreAdj": 2000}, "oom score adj"),
-        ({}, {"Mounts": [{"Type": "bind", "VolumeOptions": {}}]}, "VolumeOptions must not be specified"),
+        (
+            {},
+            {"Mounts": [{"Type": "bind", "Source": "/a", "Target": "/b", "VolumeOptions": {}}]},
+            "VolumeOptions must not be specified",
+        ),
     ],
 )
 def test_refused(config: Any, host: Any, reason: str) -> None:
     with pytest.raises(Invalid) as caught:
-        check(config, host, ["sh"])
+        check(config, host)
     assert reason in str(caught.value)
 
 
 def test_taken() -> None:
     host = {"Memory": 64 * MIB, "MemorySwap": -1, "MemorySwappiness": -1, "RestartPolicy": {"Name": "no"}}
-    mounts = [{"Type": "bind", "BindOptions": {}}, {"Type": "volume"}]
-    assert check({"WorkingDir": "/x"}, {**host, "AutoRemove": True, "Mounts": mounts}, ["sh"]) == []
-    with pytest.raises(Invalid, match="no command specified"):
-        check({}, {}, [])
-    assert "discarded" in check({}, {"NetworkMode": "host", "PortBindings": {"80/tcp": [{}]}}, ["sh"])[0]
+    mounts = [
+        {"Type": "bind", "Source": "/a", "Target": "/b", "BindOptions": {}},
+        {"Type": "volume", "Target": "/c"},
+    ]
+    check({"WorkingDir": "/x"}, {**host, "AutoRemove": True, "Mounts": mounts})
+    assert "discarded" in warnings({"NetworkMode": "host", "PortBindings": {"80/tcp": [{}]}})[0]

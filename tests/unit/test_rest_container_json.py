@@ -316,14 +316,13 @@ def test_all_ports_of_the_image_are_published_when_asked_for() -> None:
 @pytest.mark.parametrize(
     ("host", "message"),
     [
-        ({"Binds": ["data"]}, "HostConfig.Binds: 'data': write SOURCE:/TARGET"),
-        ({"Binds": ["/a:b"]}, "HostConfig.Binds: '/a:b'"),
-        ({"Binds": ["/a:/b:rx"]}, "write SOURCE:/TARGET"),
+        ({"Binds": ["data"]}, "HostConfig.Binds: .*'data': write SOURCE:/TARGET"),
+        ({"Binds": ["/a:b"]}, "HostConfig.Binds: .*'/a:b'"),
+        ({"Binds": ["/a:/b:rx"]}, "invalid mode: rx"),
         ({"Memory": "64m"}, "HostConfig.Memory must be a whole number, not a string"),
         ({"PortBindings": {"http": []}}, "invalid port"),
-        ({"PortBindings": {"80/tcp": [{"HostPort": "80-90"}]}}, "invalid port 80-90:80/tcp"),
+        ({"PortBindings": {"80/tcp": [{"HostPort": "80-90"}]}}, 'invalid port specification: "80-90"'),
         ({"RestartPolicy": {"Name": "often"}}, "'often': no, always"),
-        ({"ExtraHosts": ["db"]}, "write NAME:ADDRESS"),
         ({"Tmpfs": {"/run": "mode=9"}}, "a tmpfs has no such mode"),
     ],
 )

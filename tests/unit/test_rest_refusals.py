@@ -92,6 +92,7 @@ AT_ODDS: tuple[tuple[str, str, object, int], ...] = (
     ("GET", "/containers/c1/archive", None, 400),
     ("GET", "/containers/json?limit=x", None, 400),
     ("POST", "/containers/create", {}, 400),
+    ("POST", "/containers/create", {"Image": "web"}, 400),  # no command
     ("POST", "/containers/create?name=!", C1, 400),
     ("POST", "/containers/create", {"Image": "web", "HostConfig": {"Memory": "x"}}, 400),
     ("POST", "/containers/create", {"Image": "web", "HostConfig": {"Memory": 1}}, 400),
