@@ -19,7 +19,7 @@ from pyswarm.objects import NodeDescription
 from pyswarm.specs import GenericResource, Platform, Resources
 
 PLUGINS = (
-    *("Log/json-file", *(f"Log/{name}" for name in FORWARDING)),
+    *("Log/json-file", "Log/local", *(f"Log/{name}" for name in FORWARDING)),
     *("Network/bridge", "Network/overlay", "Volume/local"),
 )
 

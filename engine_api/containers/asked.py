@@ -14,7 +14,7 @@ from engine_api.structs.fields import Json
 
 CONFIG = (
     *("ArgsEscaped", "AttachStderr", "AttachStdin", "AttachStdout", "ExposedPorts", "MacAddress"),
-    *("NetworkDisabled", "OnBuild", "Shell", "StdinOnce", "Volumes"),
+    *("NetworkDisabled", "OnBuild", "Shell", "StdinOnce", "StopTimeout", "Volumes"),
 )
 """Fields of the container's own Config. The others are put together from the image's and the client's."""
 

@@ -8,7 +8,7 @@ are read strictly; what no node can do is told by the node's agent when the cont
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -32,6 +32,7 @@ from engine_api.structs.fields import (
     written,
 )
 from engine_api.structs.tasks import CGROUP_SETTINGS
+from pyswarm import system_paths
 from pyswarm.errors import Invalid
 from pyswarm.mount_options import tmpfs
 from pyswarm.specs import (
@@ -82,15 +83,13 @@ _DEVICE = (
     ("permissions", "CgroupPermissions"),
 )
 _REQUEST = (("driver", "Driver"), ("count", "Count"), ("device_ids", "DeviceIDs"), ("options", "Options"))
-_MASKED = frozenset(
-    f"/proc/{name}"
-    for name in (
-        *("acpi", "asound", "interrupts", "kcore", "keys", "latency_stats", "sched_debug", "scsi"),
-        *("timer_list", "timer_stats"),
-    )
-) | {"/sys/firmware", "/sys/devices/virtual/powercap"}
-_READ_ONLY = frozenset(f"/proc/{name}" for name in ("bus", "fs", "irq", "sys", "sysrq-trigger"))
-"""What is hidden, and what cannot be written, in every container that does not ask for `systempaths=unconfined`."""
+_PATHS = (
+    ("MaskedPaths", "masked-paths", system_paths.MASKED),
+    ("ReadonlyPaths", "readonly-paths", system_paths.READ_ONLY),
+)
+"""Their names in a HostConfig and as security options, and those of a container that names none."""
+_BARE = "systempaths=unconfined"
+_FOR_EVER = 10 * 365 * 86400.0
 _USUAL = ("", "default", "bridge")
 """Network modes that mean the network that containers are on when nothing is said."""
 DEFAULT_NETWORK = "bridge"
@@ -151,7 +150,7 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
         open_stdin=as_bool(config.get("OpenStdin"), "OpenStdin"),
         stdin_once=as_bool(config.get("StdinOnce"), "StdinOnce"),
         stop_signal=text("StopSignal"),
-        stop_grace_period=None if stop is None else float(as_int(stop, "StopTimeout")),
+        stop_grace_period=None if stop is None else _patience(as_int(stop, "StopTimeout")),
         healthcheck=read_healthcheck(config.get("Healthcheck"), "Healthcheck"),
         network_mode="none" if as_bool(config.get("NetworkDisabled"), "NetworkDisabled") else network_mode,
         mounts=_mounts(host, (*as_object(config.get("Volumes"), "Volumes"), *(image.get("Volumes") or ()))),
@@ -164,6 +163,11 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
     )
     spec = replace(spec, **read_extras(ContainerSpec, host, _CONTAINER, "HostConfig"))
     return replace(spec, links=(*spec.links, *links_of(_endpoints(config))))
+
+
+def _patience(seconds: int) -> float:
+    """A negative number waits for ever."""
+    return float(seconds) if seconds >= 0 else _FOR_EVER
 
 
 def _endpoints(config: Json) -> Json:
@@ -205,15 +209,21 @@ def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
             no_new = not option.endswith("false")
         else:
             kept.append(option)
-    for name, usual in (("MaskedPaths", _MASKED), ("ReadonlyPaths", _READ_ONLY)):
-        more = set(as_texts(host.get(name), f"HostConfig.{name}")) - usual
-        if more:
-            raise Invalid(
-                f"HostConfig.{name}: {min(more)}: only {', '.join(sorted(usual))}, or none, can be chosen"
-            )
     if host.get("MaskedPaths") == [] and host.get("ReadonlyPaths") == []:
-        kept.append("systempaths=unconfined")
+        kept.append(_BARE)
+    else:
+        kept += _own_paths(host)
     return no_new, tuple(kept)
+
+
+def _own_paths(host: Json) -> Iterator[str]:
+    """The security options for paths that are hidden, or cannot be written, in place of the usual ones."""
+    for name, option, usual in _PATHS:
+        paths = as_texts(host.get(name), f"HostConfig.{name}")
+        if wrong := [each for each in paths if ":" in each or not each.startswith("/")]:
+            raise Invalid(f"HostConfig.{name}: {wrong[0]!r}: write an absolute path without a colon")
+        if host.get(name) is not None and set(paths) != set(usual):
+            yield f"{option}={':'.join(paths)}"
 
 
 def _devices(host: Json) -> tuple[DeviceMapping, ...]:
@@ -434,11 +444,23 @@ def host_config(
     container, resources = spec.container, spec.resources
     binds = [_bind_text(mount) for mount in container.mounts if _is_bind(mount)]
     swap, memory = resources.swap, resources.limits.memory
-    bare = "systempaths=unconfined" in container.security_opt
+    own = dict(each.partition("=")[::2] for each in container.security_opt)
+    paths = {
+        name: list(
+            system_paths.listed(own[option])
+            if option in own
+            else ()
+            if _BARE in container.security_opt
+            else usual
+        )
+        for name, option, usual in _PATHS
+    }
+    security = [
+        each for each in container.security_opt if not each.startswith(tuple(f"{row[1]}=" for row in _PATHS))
+    ]
     return {
         **_UNSAID,
-        "MaskedPaths": [] if bare else sorted(_MASKED),
-        "ReadonlyPaths": [] if bare else sorted(_READ_ONLY),
+        **paths,
         "Binds": binds or None,
         "ContainerIDFile": "",
         "LogConfig": {
@@ -457,7 +479,7 @@ def host_config(
         or None,
         "SecurityOpt": [
             *(["no-new-privileges"] if container.no_new_privileges else []),
-            *container.security_opt,
+            *security,
         ]
         or None,
         "Devices": [

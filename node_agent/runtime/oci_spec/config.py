@@ -19,22 +19,7 @@ from pyswarm import capabilities
 from pyswarm.devices import is_name
 from pyswarm.errors import Invalid
 from pyswarm.specs import ContainerSpec
-
-MASKED: tuple[str, ...] = (
-    "/proc/acpi",
-    "/proc/asound",
-    "/proc/interrupts",
-    "/proc/kcore",
-    "/proc/keys",
-    "/proc/latency_stats",
-    "/proc/sched_debug",
-    "/proc/scsi",
-    "/proc/timer_list",
-    "/proc/timer_stats",
-    "/sys/devices/virtual/powercap",
-    "/sys/firmware",
-)
-READ_ONLY: tuple[str, ...] = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
+from pyswarm.system_paths import MASKED, READ_ONLY
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,9 +115,13 @@ def _linux(context: Context, cgroups_path: str) -> Json:
     nodes = device_nodes(context)
     if nodes:
         linux["devices"] = [device_entry(path, node) for path, node, _ in nodes]
-    if not context.security.unmasked:
-        linux["maskedPaths"] = list(MASKED)
-        linux["readonlyPaths"] = list(READ_ONLY)
+    security = context.security
+    for name, own, usual in (
+        ("maskedPaths", security.masked, MASKED),
+        ("readonlyPaths", security.read_only, READ_ONLY),
+    ):
+        if own is not None or not security.unmasked:
+            linux[name] = list(usual if own is None else own)
     propagation = root_propagation(context.launch.mounts)
     if propagation:
         linux["rootfsPropagation"] = propagation

@@ -65,6 +65,9 @@ class Security:
     unmasked: bool = False
     no_new_privileges: bool = False
     writable_cgroups: bool = False
+    masked: tuple[str, ...] | None = None
+    """In place of the usual paths."""
+    read_only: tuple[str, ...] | None = None
 
 
 @dataclass(slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from node_agent.runtime.oci_spec.context import Context, Security
 from pyswarm.errors import Invalid
+from pyswarm.system_paths import listed
 
 
 def read_security(context: Context) -> Security:
@@ -12,6 +13,7 @@ def read_security(context: Context) -> Security:
     apparmor = "" if spec.privileged else context.host.apparmor_profile
     unmasked = writable = spec.privileged
     no_new_privileges = spec.no_new_privileges
+    paths: dict[str, tuple[str, ...]] = {}
     for index, option in enumerate(spec.security_opt):
         name, value = _option(option)
         where = f"security_opt[{index}]"
@@ -24,6 +26,8 @@ def read_security(context: Context) -> Security:
                 context.warnings.append(f"{where}: SELinux labels are not applied on this node")
         elif name == "systempaths" and value == "unconfined":
             unmasked = True
+        elif name in ("masked-paths", "readonly-paths"):
+            paths[name] = listed(value)
         elif name == "no-new-privileges" and value in ("", "true", "false"):
             no_new_privileges = value != "false"
         elif name == "writable-cgroups" and value in ("", "true", "false"):
@@ -33,7 +37,15 @@ def read_security(context: Context) -> Security:
                 f"{where}: {option!r} is no security option: use seccomp=, apparmor=, label=, "
                 "systempaths=unconfined, no-new-privileges or writable-cgroups"
             )
-    return Security(seccomp, apparmor, unmasked, no_new_privileges, writable)
+    return Security(
+        seccomp,
+        apparmor,
+        unmasked,
+        no_new_privileges,
+        writable,
+        paths.get("masked-paths"),
+        paths.get("readonly-paths"),
+    )
 
 
 def _option(text: str) -> tuple[str, str]:

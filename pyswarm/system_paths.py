@@ -1,0 +1,24 @@
+"""The paths that are hidden in a container, and those that cannot be written, unless it names its own; pure."""
+
+from __future__ import annotations
+
+MASKED: tuple[str, ...] = (
+    "/proc/acpi",
+    "/proc/asound",
+    "/proc/interrupts",
+    "/proc/kcore",
+    "/proc/keys",
+    "/proc/latency_stats",
+    "/proc/sched_debug",
+    "/proc/scsi",
+    "/proc/timer_list",
+    "/proc/timer_stats",
+    "/sys/devices/virtual/powercap",
+    "/sys/firmware",
+)
+READ_ONLY: tuple[str, ...] = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
+
+
+def listed(text: str) -> tuple[str, ...]:
+    """Of the value of the security options `masked-paths` and `readonly-paths`: `/a:/b`."""
+    return tuple(filter(None, text.split(":")))
