@@ -22,7 +22,7 @@ def address(mine: Task, other: Task) -> str:
 
 def host(link: str, other: Task, address: str) -> str:
     """The line of /etc/hosts."""
-    names = dict.fromkeys((alias_of(link), other.service_name, (other.layer or other.id)[:12]))
+    names = dict.fromkeys((alias_of(link), other.service_name, other.short_id))
     return f"{address} {' '.join(names)}"
 
 

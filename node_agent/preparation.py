@@ -156,7 +156,7 @@ def hostname(task: Task, node: Node) -> str:
     spec = task.spec.container
     if spec.hostname:
         return spec.hostname
-    return node.description.hostname if spec.network_mode == "host" else task.id[:12]
+    return node.description.hostname if spec.network_mode == "host" else task.short_id
 
 
 def generic_resources(assigned: Sequence[GenericResource]) -> tuple[str, ...]:

@@ -372,6 +372,11 @@ class Task(Message):
     one that failed as such (`failed`), or is the new home of a healthy task that is being rebalanced (`moving`)."""
 
     @property
+    def short_id(self) -> str:
+        """The beginning of its container's id, and that one's host name where it was given none."""
+        return (self.layer or self.id)[:12]
+
+    @property
     def name(self) -> str:
         """`service.slot.id`, or `service.node.id` for global ones, as Swarm names containers."""
         return f"{self.service_name}.{self.slot or self.node_id}.{self.id}"

@@ -336,8 +336,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
         "Mounts": [mount_point(each) for each in spec.mounts],
         "Config": {
             **config,
-            "Hostname": spec.hostname
-            or (container.task.id if container.task is not None else container.id)[:12],
+            "Hostname": spec.hostname or container.id[:12],
             "Labels": {**config["Labels"], **labels(container)},
         },
         "NetworkSettings": {

@@ -88,7 +88,7 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
             names[f"{task.service_name}.{task.slot}"] = None
     if hostname := _hostname(task, node):
         names[hostname] = None
-    names[task.id[:12]] = None
+    names[task.short_id] = None
     if not task.service_id:
         names.update(dict.fromkeys(attachment.aliases))
         return tuple(names)

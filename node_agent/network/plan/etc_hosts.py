@@ -8,8 +8,8 @@ from pyswarm.specs import ContainerSpec
 
 
 def hostname(task: Task) -> str:
-    """The container's host name: the spec's, or the first 12 characters of the task's id."""
-    return task.spec.container.hostname or task.id[:12]
+    """The container's host name: the spec's, or the beginning of its id."""
+    return task.spec.container.hostname or task.short_id
 
 
 def hosts_file(task: Task, plan: TaskPlan, host_address: str) -> str:
