@@ -19,6 +19,8 @@ from node_agent.volumes import tree_size
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 
+MARK = "/.dockerenv"
+"""An empty file by which programs know that they are in a container. It is not among the container's changes."""
 _IMAGE = "image"
 """Beside a container's layer: the id of the image that it lies on, whatever the image's name means by now."""
 _UNUSED = "unused"
@@ -85,6 +87,8 @@ class Layers:
         for name in ("upper", "work", "merged"):
             make_directory(f"{base}/{name}")
         upper = Path(base) / "upper"
+        with suppress(FileExistsError):  # whatever the container has made of it: a link is not followed
+            os.mknod(f"{upper}{MARK}", stat.S_IFREG | 0o755)
         os.chown(upper, root.st_uid, root.st_gid)
         upper.chmod(stat.S_IMODE(root.st_mode))
 

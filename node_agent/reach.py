@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent import mounts
+from node_agent.layers import MARK
 from node_agent.ports import BindMount, ImagePort, Paths, StoragePort
 from node_agent.worker import Worker
 from pyswarm.errors import Invalid, NotFound
@@ -92,7 +93,7 @@ class Reach:
             layered=layer / "merged",
             upper=layer / "upper",
             image_id=next(iter(supervisor.image_ids), ""),
-            mounted=mount_points(pid),
+            mounted={MARK, *mount_points(pid)},
             task=task,
         )
 
@@ -112,7 +113,7 @@ class Reach:
                 layered=root,
                 upper=self._paths.task_state(container.layer) / "upper",
                 image_id=image.id,
-                mounted={*KERNELS, *(each.target for each in spec.mounts)},
+                mounted={MARK, *KERNELS, *(each.target for each in spec.mounts)},
                 mounts=made,
             )
         finally:
