@@ -7,7 +7,8 @@ was `always` or `unless-stopped`, how a tmpfs was written. Where the spec says t
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from posixpath import normpath
 from typing import Any, cast
 
 from engine_api.structs.fields import Json
@@ -19,8 +20,10 @@ CONFIG = (
 """Fields of the container's own Config. The others are put together from the image's and the client's."""
 
 
-DEFAULTS = ("IpcMode", "ShmSize")
+DEFAULTS = ("IpcMode", "MemorySwap", "ShmSize")
 """Fields that are shown with what applies where nothing was asked for."""
+_USUAL = ("NetworkMode", "default")
+"""Is shown by the network's name."""
 ENDPOINT = ("IPAMConfig", "Links")
 """Fields of an endpoint that its attachment does not say in whole."""
 
@@ -29,9 +32,14 @@ def leftover(body: Json, shown: Json) -> str:
     """What the body of `POST /containers/create` says and `inspect` would not, as JSON; "" for nothing."""
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
     places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
+    host = {name: value for name, value in (body.get("HostConfig") or {}).items() if (name, value) != _USUAL}
     kept = {
         "Config": _different({name: body.get(name) for name in CONFIG}, shown["Config"]),
-        "HostConfig": _different(body.get("HostConfig") or {}, shown["HostConfig"]),
+        "HostConfig": {
+            # The spec has one list for both, and for the volumes without a name.
+            **{name: None for name in ("Binds", "Mounts") if shown["HostConfig"][name]},
+            **_different(host, {**shown["HostConfig"], "Binds": None, "Mounts": None}),
+        },
         "Endpoints": {
             name: more
             for name, asked in endpoints.items()
@@ -59,17 +67,34 @@ def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
     if not kept:
         return dict(shown)
     more = cast("Mapping[str, Json]", json.loads(kept))
-    exposed = {**shown["Config"]["ExposedPorts"], **(more["Config"].get("ExposedPorts") or {})}
+    ports = {**shown["Config"]["ExposedPorts"], **(more["Config"].get("ExposedPorts") or {})}
     places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
     networks = {name: {**place, **more.get("Endpoints", {}).get(name, {})} for name, place in places.items()}
     host = {**shown["HostConfig"], **more["HostConfig"]}
     host["RestartPolicy"] = {**shown["HostConfig"]["RestartPolicy"], **host["RestartPolicy"]}
     return {
         **shown,
+        "Mounts": _as_written(shown["Mounts"], host),
         "NetworkSettings": {**shown["NetworkSettings"], "Networks": networks},
-        "Config": {**shown["Config"], **more["Config"], "ExposedPorts": exposed},
+        "Config": {**shown["Config"], **more["Config"], "ExposedPorts": ports},
         "HostConfig": host,
     }
+
+
+def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
+    """With the options that binds were given. What `Tmpfs` names is no mount to docker."""
+    binds = (text.split(":") for text in host.get("Binds") or ())
+    modes = {normpath(parts[1]): parts[2] for parts in binds if len(parts) == 3}
+    return [
+        {**each, "Mode": modes.get(normpath(each["Destination"]), "z" if each["Type"] == "volume" else "")}
+        for each in mounts
+        if each["Destination"] not in (host.get("Tmpfs") or ())
+    ]
+
+
+def exposed(kept: str) -> Collection[str]:
+    """The ports that a client has exposed beside its image's: `80/tcp`."""
+    return json.loads(kept)["Config"].get("ExposedPorts") or () if '"ExposedPorts"' in kept else ()
 
 
 def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:

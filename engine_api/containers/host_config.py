@@ -472,7 +472,7 @@ def host_config(
         "RestartPolicy": restart_policy(spec.restart),
         "AutoRemove": auto_remove,
         "Mounts": [mount_json(each) for each in container.mounts if not _is_bind(each)],
-        **written(container, _CONTAINER),
+        **{name: None if value == [] else value for name, value in written(container, _CONTAINER).items()},
         "IpcMode": container.ipc_mode or "private",
         "ShmSize": container.shm_size or 64 << 20,
         "ExtraHosts": [f"{line.partition(' ')[2]}:{line.partition(' ')[0]}" for line in container.hosts]

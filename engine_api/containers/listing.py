@@ -25,7 +25,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.node_commands import Sizes
 from pyswarm.objects import Network, Service, Task
 
-OF_IMAGE = ("ancestor", "label")
+OF_IMAGE = ("ancestor", "expose", "label")
 """Filters that look at containers' images, too."""
 
 

@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 
 from aiohttp import web
 
-from engine_api import lasting, logs
+from engine_api import lasting, logs, versions
 from engine_api.call import Call, Route, answer, begun, refusal
 from engine_api.containers import view
 from engine_api.containers.followers import following
@@ -121,6 +121,9 @@ async def inspect(call: Call) -> web.Response:
     image = await image_of(call.client, container)
     shown = view.inspect(container, {each.id: each for each in known}, image)
     shown = dict(view.with_places(shown, call.backend.config.state_dir))
+    if versions.asked(call.request.path) < (1, 45):
+        settings = shown["NetworkSettings"]
+        settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
     if call.flag("size"):
         written = (await nodes.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
         shown |= {"SizeRw": written, "SizeRootFs": written + image.get("Size", 0)}

@@ -36,7 +36,7 @@ async def connect(call: Call) -> web.Response:
                 f"invalid config for network {network.spec.name}: no configured subnet contains IP address {text}"
             )
     container = await find(call.client, as_text(body.get("Container"), "Container"))
-    if container.spec.container.network_mode == "none" and not asked.says(_asked(container), "NetworkMode"):
+    if container.spec.container.network_mode == "none" and not asked.says(container.asked, "NetworkMode"):
         raise Invalid(
             "container cannot be connected to multiple networks with one of the networks in private (none) mode"
         )
@@ -73,10 +73,6 @@ async def disconnect(call: Call) -> web.Response:
 
 def _without(old: Attachments, network: Network) -> Attachments:
     return tuple(each for each in old if each.target != network.id)
-
-
-def _asked(container: Container) -> str:
-    return container.service.spec.asked if container.service is not None else ""
 
 
 async def _attach(

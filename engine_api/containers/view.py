@@ -70,6 +70,11 @@ class Container:
         return self.service is not None and self.service.spec.standalone == "remove"
 
     @property
+    def asked(self) -> str:
+        """See `ServiceSpec.asked`."""
+        return self.service.spec.asked if self.service is not None else ""
+
+    @property
     def state(self) -> State:
         return container_state.state(self.task, by_hand=self.service is not None, again=self.again)
 
@@ -143,7 +148,8 @@ def labels(container: Container) -> dict[str, str]:
 
 def traits(container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]) -> Traits:
     """What a container is chosen by. `networks` and `images` are as for `summary`."""
-    image, at = images.get(image_name(container), {}), ports(container)
+    image = images.get(image_name(container), {})
+    at = ports(container, image.get("Config") or {})
     places = endpoints(container, networks)
     return Traits(
         id=container.id,
@@ -177,7 +183,7 @@ def summary(
         "ImageID": image_id(container, image),
         "Command": human.command([*entrypoint, *command]),
         "Created": int(container.created),
-        "Ports": ports(container),
+        "Ports": ports(container, image.get("Config") or {}),
         "Labels": {**((image.get("Config") or {}).get("Labels") or {}), **labels(container)},
         "State": container.state,
         "Status": status,
@@ -199,8 +205,9 @@ def image_id(container: Container, image: Json) -> str:
     return str(image.get("Id") or (name if container.status.image_id else name.partition("@")[2]))
 
 
-def ports(container: Container) -> list[dict[str, Any]]:
-    """Those published on the container's node, and those that the routing mesh reaches."""
+def ports(container: Container, image: Json) -> list[dict[str, Any]]:
+    """Those published on the container's node, those that the routing mesh reaches, and while it runs the others that
+    are exposed. `image` is its image's Config."""
     published = container.status.ports if container.running else ()
     found: list[dict[str, Any]] = [
         {
@@ -214,14 +221,19 @@ def ports(container: Container) -> list[dict[str, Any]]:
     task = container.task
     if task is not None and container.service is None:
         found += [{"PrivatePort": port.target_port, "Type": port.protocol} for port in meshed(task)]
-    return found
+    known = {(each["PrivatePort"], each["Type"]) for each in found}
+    exposed = (
+        {*(image.get("ExposedPorts") or ()), *asked.exposed(container.asked)} if container.running else ()
+    )
+    parts = (text.partition("/") for text in exposed)
+    more = {(int(number), protocol or "tcp") for number, _, protocol in parts if number.isdecimal()}
+    return found + [{"PrivatePort": number, "Type": protocol} for number, protocol in sorted(more - known)]
 
 
 def network_mode(container: Container, attached: Collection[str]) -> str:
     """What `--network` would say."""
     mode = container.spec.container.network_mode
-    first = next(iter(attached), "default")
-    return mode or ("default" if first == "bridge" else first)
+    return mode or next(iter(attached), host_config.DEFAULT_NETWORK)
 
 
 def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str, dict[str, Any]]:
@@ -238,7 +250,25 @@ def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str
         gateway = next((pool.gateway for pool in network.pools), "") if network is not None else ""
         name = network.spec.name if network is not None else id
         found[name] = _endpoint(id, wishes.get(id), places.get(id), gateway)
+        if id in places and name != host_config.DEFAULT_NETWORK:
+            found[name]["DNSNames"] = _names(container, (container.name, *(found[name]["Aliases"] or ())))
     return found
+
+
+def _names(container: Container, first: Iterable[str]) -> list[str]:
+    """With the names that every container has on a network."""
+    names = (*first, container.id[:12], container.spec.container.hostname)
+    return list(dict.fromkeys(filter(None, names)))
+
+
+def with_own_aliases(container: Container, places: Mapping[str, Json]) -> dict[str, Json]:
+    """Its places on networks as the API had them before 1.45."""
+    return {
+        name: place
+        if name in (host_config.DEFAULT_NETWORK, *OWN_NETWORKS)
+        else {**place, "Aliases": _names(container, place["Aliases"] or ())}
+        for name, place in places.items()
+    }
 
 
 def _endpoint(
@@ -267,7 +297,7 @@ def _endpoint(
         "IPv6Gateway": "",
         "GlobalIPv6Address": six[0],
         "GlobalIPv6PrefixLen": int(six[2] or 0),
-        "DNSNames": list(wish.aliases) or None,
+        "DNSNames": None,
     }
 
 
@@ -353,7 +383,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             "Networks": attached,
         },
     }
-    return asked.completed(shown, container.service.spec.asked if container.service is not None else "")
+    return asked.completed(shown, container.asked)
 
 
 def _wanted_ports(container: Container) -> Sequence[PortConfig]:
@@ -366,9 +396,9 @@ def _wanted_ports(container: Container) -> Sequence[PortConfig]:
 
 def _bound_ports(container: Container, image: Json) -> dict[str, Any]:
     """Every port that is exposed, with where it is published, or null."""
-    found: dict[str, Any] = dict.fromkeys(image.get("ExposedPorts") or ())
-    for port in ports(container):
-        found.setdefault(f"{port['PrivatePort']}/{port['Type']}", None)
+    found: dict[str, Any] = {
+        f"{port['PrivatePort']}/{port['Type']}": None for port in ports(container, image)
+    }
     if container.running:
         at = host_config.bindings(container.status.ports)
         found |= {
@@ -393,7 +423,7 @@ def _state(container: Container) -> dict[str, Any]:
     health = container_state.health(status)
     return {
         "Status": what,
-        "Running": container.running,
+        "Running": what in container_state.LIVE,
         "Paused": what == "paused",
         "Restarting": what == "restarting",
         "OOMKilled": status.oom_killed,
