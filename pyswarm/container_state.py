@@ -26,6 +26,8 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
     if terminal(status.state):
         if again and status.state != TaskState.SHUTDOWN:
             return "restarting"
+        if by_hand and task.restarts:  # it was stopped between two runs
+            return "exited"
         return "exited" if began(status) else "created" if by_hand else "dead"
     if status.state == TaskState.RUNNING or (status.state == TaskState.STARTING and status.started_at):
         return "paused" if status.paused else "running"

@@ -22,11 +22,12 @@ from engine_api.containers.look import find, live, refreshed
 from engine_api.containers.view import Container, containers, exit_code
 from engine_api.containers.watch import PATIENCE, NotStarted, end, removal, seen, started
 from engine_api.deeds import in_container
+from engine_api.lists import encoded
 from engine_api.structs.fields import as_object
 from pyswarm import nodes
 from pyswarm.client import Client
 from pyswarm.concurrency import beside, until_first
-from pyswarm.container_state import LIVE
+from pyswarm.container_state import LIVE, began
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.labels import ANONYMOUS
 from pyswarm.node_commands import (
@@ -40,7 +41,7 @@ from pyswarm.node_commands import (
     StopLike,
     UpdateContainer,
 )
-from pyswarm.objects import Service
+from pyswarm.objects import Service, TaskStatus
 from pyswarm.pruning import chosen
 from pyswarm.specs import ServiceSpec
 from pyswarm.volumes import mounted
@@ -107,26 +108,28 @@ async def wait(call: Call) -> web.StreamResponse:
         raise Invalid(f'invalid condition: "{condition}"')
     client, container = call.client, await find(call.client, call.part("id"))
     response = await begun(call, "application/json")
+    error: dict[str, object] = {}  # of a start that fails later, `start` tells
     if condition == "not-running" and not container.running:
-        code = exit_code(container.status)
+        status = container.status
+        error = {"Error": {"Message": status.err}} if status.err and not began(status) else {}
     elif condition == "removed" and container.service is not None:
-        code = await _until_removed(client, container, container.service)
+        status = await _until_removed(client, container, container.service)
     else:
-        code = exit_code(await end(client, container))
-    await response.write(b'{"StatusCode":%d}\n' % code)
+        status = await end(client, container)
+    await response.write(encoded({"StatusCode": exit_code(status), **error}) + b"\n")
     await response.write_eof()
     return response
 
 
-async def _until_removed(client: Client, container: Container, service: Service) -> int:
-    """The exit code of a container that is removed; one that is to go at its end is removed here."""
+async def _until_removed(client: Client, container: Container, service: Service) -> TaskStatus:
+    """The last status of a container that is removed; one that is to go at its end is removed here."""
     async with beside(end(client, container), removal(client, service)) as (ended, gone):
         await until_first(ended, gone)
         if ended.done() and container.auto_remove:
             with suppress(NotFound):
                 await client.remove("service", service.id)
         await gone
-        return exit_code(await ended if ended.done() else container.status)
+        return await ended if ended.done() else container.status
 
 
 # ------------------------------------------------------------------------------------------- stop, kill, restart
@@ -184,12 +187,14 @@ async def kill(call: Call) -> web.Response:
     """Send a signal; after one that nobody survives the container has ended when this is answered."""
     ref = call.part("id")
     container = await find(call.client, ref)
+    name = call.text("signal") or "SIGKILL"
+    number = refusals.signal(name)
+    if container.state == "restarting" and container.service is not None:
+        return await stop(call)
     try:
         live(container)
     except Conflict as error:
         raise Conflict(f"cannot kill container: {ref}: {error}") from None
-    name = call.text("signal") or "SIGKILL"
-    number = refusals.signal(name)
     in_container(call, container, "kill", signal=str(number))
     if number != SIGKILL:
         await signal(call.client, container, name)
