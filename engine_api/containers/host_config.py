@@ -33,7 +33,7 @@ from engine_api.structs.fields import (
 )
 from engine_api.structs.tasks import CGROUP_SETTINGS
 from pyswarm import system_paths
-from pyswarm.errors import Invalid
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.mount_options import tmpfs
 from pyswarm.specs import (
     OWN_NETWORKS,
@@ -254,9 +254,17 @@ def _resources(host: Json) -> ResourceRequirements:
     )
 
 
+def said(body: Json) -> Json:
+    """The fields of the body of `POST /containers/ID/update` that are to change: what is empty stays as it is, but for
+    the limit of processes, which 0 lifts as -1 does."""
+    changes = as_object({name: value for name, value in body.items() if value}, "body")
+    if body.get("PidsLimit") is not None and as_int(body["PidsLimit"], "PidsLimit") <= 0:
+        return as_object({**changes, "PidsLimit": 0}, "body")
+    return changes
+
+
 def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
-    """With the limits and the restart policy that the body of `POST /containers/ID/update` names; what is empty there
-    stays as it is. Raises Invalid."""
+    """With the limits and the restart policy that `changes` names, as `said` reads them. Raises Invalid, Conflict."""
     present = host_config(spec, (), "")
     known = {name for _, name in CGROUP_SETTINGS} | {name for _, name, _ in _RATES}
     known |= {"Memory", "MemorySwap", "MemorySwappiness", "NanoCpus", "PidsLimit"}
@@ -265,9 +273,9 @@ def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
     )
     if unknown:
         raise Invalid(f"{unknown[0]} cannot be changed: make the container anew")
-    host = {name: changes.get(name) or present[name] for name in known}
+    host = {name: changes.get(name, present[name]) for name in known}
     if changes.get("Memory") and not changes.get("MemorySwap") and 0 < host["MemorySwap"] < host["Memory"]:
-        raise Invalid(
+        raise Conflict(
             "Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time"
         )
     refusals.limits(host)
@@ -444,7 +452,7 @@ def host_config(
     container, resources = spec.container, spec.resources
     binds = [_bind_text(mount) for mount in container.mounts if _is_bind(mount)]
     swap, memory = resources.swap, resources.limits.memory
-    own = dict(each.partition("=")[::2] for each in container.security_opt)
+    own = {name: value for name, _, value in (each.partition("=") for each in container.security_opt)}
     paths = {
         name: list(
             system_paths.listed(own[option])
@@ -495,7 +503,7 @@ def host_config(
         },
         "NanoCpus": resources.limits.nano_cpus,
         "Memory": memory,
-        "MemorySwap": 0 if swap is None else -1 if swap < 0 else swap + memory,
+        "MemorySwap": 2 * memory if swap is None else -1 if swap < 0 else swap + memory,
         "MemorySwappiness": resources.swappiness,
         "PidsLimit": resources.limits.pids or None,
     }

@@ -346,8 +346,10 @@ async def update(call: Call) -> web.Response:
     """Other limits and another restart policy, while it runs or not."""
     container = await find(call.client, call.part("id"))
     service = changeable(container, "`docker service update` changes its limits")
-    changes = {name: value for name, value in as_object(await call.body(), "body").items() if value}
+    changes = host_config.said(as_object(await call.body(), "body"))
     task = host_config.updated(service.spec.task, changes)
+    if container.auto_remove and task.restart.condition != "none":
+        raise Conflict("Restart policy cannot be updated because AutoRemove is enabled for the container")
     shown = host_config.host_config(task, (), "")
 
     def changed(spec: ServiceSpec) -> ServiceSpec:
