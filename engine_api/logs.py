@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import aclosing
 from urllib.parse import quote_plus
 
@@ -15,6 +15,7 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import LONGEST_LINE
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.specs import TaskSpec
 
 INCOMPLETE = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: "
 
@@ -41,16 +42,19 @@ HELD = 64 * 1024
 """Bytes of a log that wait for its end."""
 
 
-async def stream(call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False) -> web.StreamResponse:
+async def stream(
+    call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False, details: str = ""
+) -> web.StreamResponse:
     """The logs as they come; a short one that is not followed comes with the answer's head, as from dockerd: there are
     clients that do not wait for more. What could not be read is told at the end, as clients stop there. With
-    `runs` its tasks are those of one container, so that a line ends with the task that began it."""
+    `runs` its tasks are those of one container, so that a line ends with the task that began it, and `details`
+    are that one's."""
     kind = RAW if tty else MULTIPLEXED
     response = await begun(call, kind) if wanted.follow else None
     warnings: list[str] = []
     held = bytearray()
     try:
-        async for data in _shown(call, wanted, warnings, tty=tty, runs=runs):
+        async for data in _shown(call, wanted, warnings, tty=tty, runs=runs, own=details):
             held += data
             if response is not None or len(held) > HELD:
                 response = response or await begun(call, kind)
@@ -67,10 +71,10 @@ async def stream(call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = Fal
 
 
 async def _shown(
-    call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool
+    call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, own: str
 ) -> AsyncIterator[bytes]:
     """What the client is sent, a line or many at a time."""
-    timestamps, details = call.flag("timestamps"), call.flag("details") and not runs  # a container has none
+    timestamps, details = call.flag("timestamps"), call.flag("details")
     if not (timestamps or details or wanted.follow):
         lines, task = Lines(tty), ""
         async for message in call.client.log_batches(wanted):
@@ -88,7 +92,11 @@ async def _shown(
             if message.warning:
                 warnings.append(message.warning)
             else:
-                data = line(message, timestamps=timestamps, details=details)
+                data = line(
+                    message,
+                    timestamps=timestamps,
+                    details=(own if runs else context(message)) if details else None,
+                )
                 yield data if tty else framed(message.stream, data)
 
 
@@ -135,10 +143,32 @@ class Lines:
         )
 
 
-def line(message: LogMessage, *, timestamps: bool, details: bool) -> bytes:
-    """A line with its time and its context before it, where they are asked for."""
+def line(message: LogMessage, *, timestamps: bool, details: str | None) -> bytes:
+    """A line with its time and its details before it, where they are asked for."""
     head = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
-    if details:
-        ids = {"node": message.node_id, "service": message.service_id, "task": message.task_id}
-        head += ",".join(f"com.docker.swarm.{kind}.id={quote_plus(id)}" for kind, id in ids.items()) + " "
-    return head.encode() + message.data
+    return (head if details is None else f"{head}{details} ").encode() + message.data
+
+
+def context(message: LogMessage) -> str:
+    """The details of a line of a service."""
+    ids = {"node": message.node_id, "service": message.service_id, "task": message.task_id}
+    return _details({f"com.docker.swarm.{kind}.id": id for kind, id in ids.items()})
+
+
+def details_of(spec: TaskSpec) -> str:
+    """The labels and variables of a container that the options of its log driver name."""
+    options = spec.log_driver.options if spec.log_driver is not None else {}
+    variables = {name: value for name, _, value in (each.partition("=") for each in spec.container.env)}
+    known = {"labels": spec.container.labels, "env": variables}
+    return _details(
+        {
+            name: its[name]
+            for key, its in known.items()
+            for name in options.get(key, "").split(",")
+            if name in its
+        }
+    )
+
+
+def _details(values: Mapping[str, str]) -> str:
+    return ",".join(f"{quote_plus(name)}={quote_plus(values[name])}" for name in sorted(values))

@@ -155,15 +155,18 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
         services=(container.id,) if alone else (),
         tasks=(task.id,) if task is not None and not alone else (),
     )
+    details = logs.details_of(container.spec)
     if not request.follow or container.state not in LIVE:
         return await logs.stream(
-            call, replace(request, follow=False), tty=container.spec.container.tty, runs=True
+            call, replace(request, follow=False), tty=container.spec.container.tty, runs=True, details=details
         )
     terminal_ = container.spec.container.tty
     response = await begun(call, RAW if terminal_ else MULTIPLEXED)
     async with aclosing(followed(call.client, container, request)) as messages:
         async for message in messages:
-            data = logs.line(message, timestamps=call.flag("timestamps"), details=False)
+            data = logs.line(
+                message, timestamps=call.flag("timestamps"), details=details if call.flag("details") else None
+            )
             await response.write(data if terminal_ else framed(message.stream, data))
     await response.write_eof()
     return response
