@@ -4,6 +4,7 @@ stages of tasks; pure."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from engine_api.containers.view import Container, labels
@@ -141,20 +142,34 @@ def _of_container(
         actions.append(f"health_status: {now['health']}")
     if now["paused"] != former["paused"] and now["stage"] == "start":
         actions.append("pause" if now["paused"] else "unpause")
+    told = [each for action in actions for each in _with_causes(container, action, networks, event.time)]
+    if event.action == "remove" and now["stage"] == "start":
+        told += _taken_away(container, networks, event.time)
     if event.action == "remove" and now["stage"] and container.service is None:
-        actions.append("destroy")
-    told: list[Message] = []
-    for action in actions:
-        if action == "start":
-            told += [
-                *_volumes(container, "mount", event.time),
-                *_places(container, networks, "connect", event.time),
-            ]
-        if action == "die":
-            left = _places(container, networks, "disconnect", event.time)
-            told += [*left, *_volumes(container, "unmount", event.time)]
-        told.append(container_message(container, action, event.time))
+        told.append(container_message(container, "destroy", event.time))
     return told
+
+
+def _taken_away(container: Container, networks: Mapping[str, Network], time: float) -> list[Message]:
+    """Of one whose record goes in the moment in which it ends, so that nobody learns how: as if by the signal that it
+    was sent. One made by hand is killed, a service's is told to stop."""
+    assert container.task is not None, "it ran"
+    signal = 9 if container.service is not None else 15
+    task = replace(container.task, status=replace(container.status, exit_code=128 + signal))
+    kill = container_message(container, "kill", time, {"signal": str(signal)})
+    return [kill, *_with_causes(replace(container, task=task), "die", networks, time)]
+
+
+def _with_causes(
+    container: Container, action: str, networks: Mapping[str, Network], time: float
+) -> list[Message]:
+    """What is told of a container, after what is told of its volumes and networks then."""
+    before: list[Message] = []
+    if action == "start":
+        before = [*_volumes(container, "mount", time), *_places(container, networks, "connect", time)]
+    if action == "die":
+        before = [*_places(container, networks, "disconnect", time), *_volumes(container, "unmount", time)]
+    return [*before, container_message(container, action, time)]
 
 
 def _places(container: Container, networks: Mapping[str, Network], action: str, time: float) -> list[Message]:
@@ -211,7 +226,9 @@ def container_message(
 ) -> Message:
     """What is told of a container, with the form of old first, which tools that watch containers still read."""
     image = container.spec.container.image.partition("@")[0]
-    code = {"exitCode": str(container.status.exit_code or 0)} if action == "die" else {}
+    status = container.status
+    ran = max(0, int((status.finished_at or time) - status.started_at))
+    code = {"exitCode": str(status.exit_code or 0), "execDuration": str(ran)} if action == "die" else {}
     signal = {"signal": "15"} if action == "kill" else {}
     told = {**labels(container), "image": image, "name": container.name, **code, **signal, **(more or {})}
     whole = message("container", action, container.id, told, time, "local")

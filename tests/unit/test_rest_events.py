@@ -67,6 +67,12 @@ def test_stages_of_a_task_are_those_of_a_container() -> None:
     assert [message["Action"] for message in told(ended, watched(ended), "remove")] == ["destroy"]
 
 
+def test_a_container_that_goes_with_its_service_dies_first() -> None:
+    running = at(TaskState.RUNNING, started_at=1.0)
+    found = [each for each in told(running, watched(running), "remove") if each["Type"] == "container"]
+    assert [each["Action"] for each in found] == ["kill", "die", "destroy"]
+
+
 def test_filters() -> None:
     message = told(at(TaskState.RUNNING, started_at=1.0), watched(at(TaskState.STARTING)))[-1]
     yes = [("type", "container"), ("event", "start"), ("image", "nginx"), ("container", TASK.id[:5])]
