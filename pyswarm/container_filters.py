@@ -6,7 +6,6 @@ Of several values of a key one has to match, of labels all.
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -16,6 +15,7 @@ from pyswarm.errors import Invalid, NotFound
 from pyswarm.filters import by_key, met
 from pyswarm.human import image
 from pyswarm.labels import carries, of_container
+from pyswarm.names import part_of
 from pyswarm.objects import Task
 from pyswarm.ports import among
 from pyswarm.references import familiar, tagged
@@ -98,11 +98,7 @@ def _ancestor(found: Traits, value: str) -> bool:
 
 def _name(found: Traits, value: str) -> bool:
     """A regular expression, with or without the slash."""
-    try:
-        pattern = re.compile(value)
-    except re.error:
-        return False
-    return bool(pattern.search(found.name) or pattern.search(f"/{found.name}"))
+    return part_of(value, found.name) or part_of(value, f"/{found.name}")
 
 
 def _network(found: Traits, value: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from pyswarm import expressions
 from pyswarm.clock import IdSource
 
 _LEFT = (
@@ -54,5 +55,5 @@ def did_you_mean(word: str, names: Iterable[str]) -> str:
 
 
 def part_of(wanted: str, name: str) -> bool:
-    """For filters by name: `^` and `$` mean its ends. Whole regular expressions could keep a manager busy for ever."""
-    return wanted in f"^{name}$"
+    """For filters by name, which are regular expressions."""
+    return wanted == name or expressions.found(wanted, name)

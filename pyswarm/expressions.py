@@ -1,0 +1,108 @@
+"""Regular expressions of strangers, as docker's filters by name take them; pure.
+
+Python's own matcher tries one way after another, which can keep a manager busy for ever. Here each part of an
+expression maps a place in the name to those at which it may end, and is asked once for each place.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Callable, Iterable
+from functools import cache, partial
+
+Step = Callable[[int], frozenset[int]]
+"""From a place in the name to those after a part of the expression."""
+LONGEST = 1000
+"""Characters of an expression that is not plain."""
+_TOKEN = re.compile(r"\[\^?\]?(?:\\.|[^\]\\])*\]|\\.|\(\?:|(?:[*+?]|\{\d+(?:,\d*)?\})\??|.", re.DOTALL)
+_REPEAT = re.compile(r"(?:([*+?])|\{(\d+)(,?)(\d*)\})\??")
+_CHOICE = re.compile(r"[*+?{|(\[]")
+
+
+def found(expression: str, name: str) -> bool:
+    """Whether the expression matches somewhere in the name. One that cannot be read matches nothing, as with docker."""
+    try:
+        if _CHOICE.search(expression) is None:
+            return re.search(expression, name) is not None
+        if len(expression) > LONGEST:
+            return False
+        tokens = deque(_TOKEN.findall(expression.removeprefix("(?i)")))
+        whole = _Reader(tokens, name, re.IGNORECASE if expression.startswith("(?i)") else re.NOFLAG).choice()
+        return not tokens and bool(_after(whole, range(len(name) + 1)))
+    except (re.error, RecursionError):
+        return False
+
+
+class _Reader:
+    """Makes steps in one name of the tokens that it takes. Raises re.error."""
+
+    def __init__(self, tokens: deque[str], name: str, flags: re.RegexFlag) -> None:
+        self._tokens = tokens
+        self._name = name
+        self._flags = flags
+
+    def choice(self) -> Step:
+        """Up to the end, or a closing bracket."""
+        ways: list[list[Step]] = [[]]
+        while self._tokens and self._tokens[0] != ")":
+            token = self._tokens.popleft()
+            if token == "|":
+                ways.append([])
+            elif (repeat := _REPEAT.fullmatch(token)) and ways[-1]:
+                ways[-1][-1] = cache(partial(_repeated, ways[-1][-1], *self._times(repeat)))
+            else:
+                ways[-1].append(self._group() if token in ("(", "(?:") else self._single(token))
+        return cache(partial(_any_of, ways))
+
+    def _group(self) -> Step:
+        inner = self.choice()
+        if not self._tokens:
+            raise re.error("missing )")
+        self._tokens.popleft()
+        return inner
+
+    def _single(self, token: str) -> Step:
+        """A character, a class of them, or an anchor."""
+        if token.startswith("[") and re.search(r"\A\[\[|--|&&|~~|\|\|", token):
+            raise re.error("sets of sets")  # Python warns of them
+        pattern = re.compile(token, self._flags)
+        return cache(partial(_matched, pattern, self._name))
+
+    def _times(self, repeat: re.Match[str]) -> tuple[int, int]:
+        """At least and at most; more often than the name has places makes no difference."""
+        enough = len(self._name) + 1
+        sign, least, comma, most = repeat.groups()
+        if sign:
+            return int(sign == "+"), 1 if sign == "?" else enough
+        return min(int(least), enough), min(int(most or (enough if comma else least)), enough)
+
+
+def _matched(pattern: re.Pattern[str], name: str, at: int) -> frozenset[int]:
+    match = pattern.match(name, at)
+    return frozenset((match.end(),) if match else ())
+
+
+def _any_of(ways: Iterable[Iterable[Step]], at: int) -> frozenset[int]:
+    return frozenset(end for way in ways for end in _along(way, at))
+
+
+def _after(step: Step, places: Iterable[int]) -> frozenset[int]:
+    return frozenset[int]().union(*map(step, places))
+
+
+def _along(steps: Iterable[Step], at: int) -> frozenset[int]:
+    places = frozenset((at,))
+    for step in steps:
+        places = _after(step, places)
+    return places
+
+
+def _repeated(step: Step, least: int, most: int, at: int) -> frozenset[int]:
+    reached = new = _along([step] * least, at)
+    for _ in range(most - least):
+        new = _after(step, new) - reached
+        if not new:
+            break
+        reached |= new
+    return reached
