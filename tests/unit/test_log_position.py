@@ -31,6 +31,13 @@ def test_a_tail_is_not_told_twice():
     assert _rest(position) == LOG[5:]
 
 
+@pytest.mark.parametrize(("first", "cut"), [(0, 1), (0, 3), (1, 3), (2, 3), (2, 4)])
+def test_a_write_goes_on_after_as_many_lines_as_the_tail_has(first, cut):
+    position = Position(LogsRequest(tail=cut - first))
+    assert all(map(position.is_new, LOG[first:cut]))
+    assert _rest(position) == LOG[cut:]
+
+
 def test_nor_where_its_lines_are_alike():
     position = Position(LogsRequest(tail=1))
     assert position.is_new(LOG[0])
