@@ -65,11 +65,9 @@ async def inspect(call: Call) -> web.Response:
     name, scope = call.part("id"), call.text("scope")
     if name in OWN:
         # In the swarm's scope they are what services are put on.
-        return answer(
-            structs.network(replace(OWN[name], spec=replace(OWN[name].spec, scope=scope or "local")))
-        )
-    found = await call.client.get(Network, name)
-    found = _seen(found, "swarm" if scope == "swarm" else "local")
+        found = replace(OWN[name], spec=replace(OWN[name].spec, scope=scope or "local"))
+    else:
+        found = _seen(await call.client.get(Network, name), "swarm" if scope == "swarm" else "local")
     if scope not in ("", "swarm", found.spec.scope):  # all are the cluster's: services can use them
         raise NotFound(f"network {name} not found in the scope {scope}: it is in {found.spec.scope}")
     services, tasks = await call.client.services(), await call.client.tasks([("desired-state", "running")])
@@ -86,15 +84,19 @@ def _members(network: Network, everything: Iterable[Container]) -> dict[str, Any
     members: dict[str, Any] = {}
     for each in everything:
         place = endpoints(each, {network.id: network}).get(network.spec.name)
-        if place is not None and place["IPAddress"]:
+        if place is not None and each.running:
             members[each.id] = {
                 "Name": each.name,
                 "EndpointID": place["EndpointID"],
                 "MacAddress": place["MacAddress"],
-                "IPv4Address": f"{place['IPAddress']}/{place['IPPrefixLen']}",
-                "IPv6Address": "",
+                "IPv4Address": _cidr(place["IPAddress"], place["IPPrefixLen"]),
+                "IPv6Address": _cidr(place["GlobalIPv6Address"], place["GlobalIPv6PrefixLen"]),
             }
     return members
+
+
+def _cidr(address: str, length: int) -> str:
+    return address and f"{address}/{length}"
 
 
 async def create(call: Call) -> web.Response:
@@ -104,7 +106,9 @@ async def create(call: Call) -> web.Response:
     spec = structs.network_spec({**body, "Driver": driver, "Scope": scope})
     if body.get("EnableIPv6") is None and any(":" in pool.subnet for pool in spec.ipam):
         spec = replace(spec, enable_ipv6=True)
-    if spec.name in PREDEFINED:
+    if any(own.spec.driver.name == driver for own in OWN.values()):
+        raise PermissionDenied(f'only one instance of "{driver}" network is allowed')
+    if spec.name in (*PREDEFINED, "default"):
         raise PermissionDenied(f"operation is not permitted on predefined {spec.name} network")
     try:
         return answer({"Id": (await call.client.create(spec)).id, "Warning": ""}, 201)
@@ -145,6 +149,7 @@ async def prune(call: Call) -> web.Response:
 
 ROUTES = (
     Route("GET", "/networks", ls),
+    Route("GET", "/networks/", ls),
     Route("POST", "/networks/create", create),
     Route("POST", "/networks/prune", prune),
     Route("GET", "/networks/{id}", inspect),

@@ -20,23 +20,36 @@ from pyswarm import nodes
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
 from pyswarm.node_commands import AwaitNetworks
 from pyswarm.objects import Network
-from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
+from pyswarm.specs import OWN_NETWORKS, NetworkAttachmentSpec, ServiceSpec
+from pyswarm.validate import is_ip
 
 Attachments = Sequence[NetworkAttachmentSpec]
 
 
 async def connect(call: Call) -> web.Response:
+    if (name := call.part("id")) in OWN_NETWORKS:
+        raise Invalid(
+            f"cannot connect container to {name} network - container must be created in {name} network mode"
+        )
     network = await call.client.get(Network, call.part("id"))
     body = as_object(await call.body(), "body")
     wish = replace(host_config.endpoint(network.spec.name, body.get("EndpointConfig")), target=network.id)
     subnets = [ip_network(pool.subnet) for pool in network.pools]
     for text in wish.addresses:
+        if not is_ip(text):
+            raise Invalid(f"invalid endpoint settings: invalid IPv{6 if ':' in text else 4} address: {text}")
         if not any(ip_address(text) in subnet for subnet in subnets):
             raise Invalid(
                 f"invalid config for network {network.spec.name}: no configured subnet contains IP address {text}"
             )
     container = await find(call.client, as_text(body.get("Container"), "Container"))
-    if container.spec.container.network_mode == "none" and not asked.says(container.asked, "NetworkMode"):
+    mode = container.spec.container.network_mode
+    if mode not in ("", "none"):
+        raise Invalid(
+            "container sharing network namespace with another container or host cannot be connected to any other "
+            "network"
+        )
+    if mode == "none" and not asked.says(container.asked, "NetworkMode"):
         raise Invalid(
             "container cannot be connected to multiple networks with one of the networks in private (none) mode"
         )

@@ -15,10 +15,10 @@ PAGE = Path(__file__).parents[2] / "docs" / "docker.md"
 
 def listed(routes: Iterable[Route]) -> str:
     """A paragraph for each noun: its paths below `/noun`, each with its methods."""
-    nouns: dict[str, dict[str, list[str]]] = {}
+    nouns: dict[str, dict[str, set[str]]] = {}
     for route in routes:
         _, noun, *rest = re.sub(r":[^}]*}", "}", route.path).split("/")
-        nouns.setdefault(noun, {}).setdefault("/".join(rest), []).append(route.method)
+        nouns.setdefault(noun, {}).setdefault("/".join(rest), set()).add(route.method)
     lines: list[str] = []
     for noun, paths in sorted(nouns.items()):
         parts = [" ".join([*sorted(methods), path]).rstrip() for path, methods in sorted(paths.items())]
