@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, cast
@@ -120,12 +120,19 @@ async def remove(call: Call) -> web.Response:
     try:
         await call.client.remove("volume", name, force=call.flag("force"))
     except NotFound:
-        pass
+        # The node's own: it does not know of containers that were never started.
+        if waiting := [each for each in await _users(call.client, name) if each.service is not None]:
+            raise _in_use(name, waiting) from None
     except Conflict as error:
-        users = ", ".join(each.id for each in await _users(call.client, name))
-        raise Conflict(f"remove {name}: volume is in use - [{users or error}]") from None
+        raise _in_use(name, await _users(call.client, name), str(error)) from None
     await volumes.remove_copies(call.client, name)
     return done(204)
+
+
+def _in_use(name: str, users: Sequence[Container], otherwise: str = "") -> Conflict:
+    return Conflict(
+        f"remove {name}: volume is in use - [{', '.join(each.id for each in users) or otherwise}]"
+    )
 
 
 async def _users(client: Client, name: str) -> list[Container]:

@@ -363,6 +363,15 @@ class VolumeCopies(NodeRequest[Sequence[Struct]]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MakeVolume(NodeRequest[bool]):
+    """Have an empty volume before a container mounts it; whether it is new."""
+
+    verb = "volume.create"
+    name: str
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveVolume(NodeRequest[Struct]):
     """Answers with what it was, as `VolumeCopies` does."""
 

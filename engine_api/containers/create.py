@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from aiohttp import web
@@ -12,15 +13,16 @@ from engine_api.call import Call, Route, answer
 from engine_api.containers import asked, free_ports, host_config, naming, refusals, view
 from engine_api.containers.look import find, no_image
 from engine_api.containers.view import Container
+from engine_api.deeds import tell
 from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm import nodes
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.constraints import normal_architecture
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.labels import ANONYMOUS
 from pyswarm.names import random_name
-from pyswarm.node_commands import InspectImage
+from pyswarm.node_commands import InspectImage, MakeVolume
 from pyswarm.objects import Cluster, Node, Service
 from pyswarm.specs import Driver, ServiceSpec
 
@@ -53,7 +55,23 @@ async def create(call: Call) -> web.Response:
             made = await call.client.create(spec, resolve_image="never")
     except NotFound as error:
         raise Invalid(str(error)) from None  # at a 404 docker's client pulls the image, whatever is missing
+    await _make_volumes(call, spec)
     return answer({"Id": made.id, "Warnings": refusals.warnings(host)}, 201)
+
+
+async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
+    """Have the node's own volumes of a container there before its start, as docker has. Those of the cluster, and those
+    with options, are made then; so are all, should the node not do it now."""
+    plain = [each for each in spec.task.container.mounts if each.type == "volume" and each.source]
+    plain = [each for each in plain if each.volume_driver is None or not each.volume_driver.options]
+    if not plain:
+        return
+    with suppress(PyswarmError):
+        known = {each.spec.name for each in await call.client.volumes()}
+        for each in plain:
+            wanted = MakeVolume(name=each.source, labels=each.volume_labels)
+            if each.source not in known and await nodes.ask(call.client, wanted):
+                tell(call, "volume", "create", each.source, {"driver": "local"})
 
 
 async def _image(client: Client, name: str) -> Json:

@@ -316,10 +316,10 @@ async def discard(client: Client, container: Container, service: Service, *, vol
         with suppress(NotFound):
             await client.remove("config", config.id)
     own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
-    if volumes and own and container.task is not None:
+    if volumes and own:
         for name in sorted(own - await mounted(client)):
             with suppress(PyswarmError):
-                await nodes.ask(client, RemoveVolume(name=name), node=container.task.node_id)
+                await nodes.ask(client, RemoveVolume(name=name), node=container.node)
 
 
 async def prune(call: Call) -> web.Response:

@@ -98,6 +98,7 @@ RULES: Mapping[str, Rule] = {
     "container.connected": _everywhere("operator"),
     "volume.ls": _somewhere("viewer"),  # and of it what is theirs: `shown`
     "volume.copies": _volumes,
+    "volume.create": _volume,
     "volume.rm": _volume,
     "volume.prune": _everywhere("operator"),
     **dict.fromkeys(("task.stats", "task.health"), _task("viewer")),

@@ -13,9 +13,10 @@ from node_agent.volumes.backup import Repository
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.direct import Target
 from node_agent.volumes.still import Quieting
+from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm import node_commands as ask
-from pyswarm.clock import rfc3339
+from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.labels import ANONYMOUS
 from pyswarm.objects import Task
 from pyswarm.tasks import running
@@ -37,6 +38,7 @@ class VolumeCommands:
         return {
             **on(ask.ListVolumes, self._list),
             **on(ask.VolumeCopies, self._copies),
+            **on(ask.MakeVolume, self._make),
             **on(ask.RemoveVolume, self._remove),
             **on(ask.PruneVolumes, self._prune),
             **on(ask.SendVolume, self._send),
@@ -62,6 +64,10 @@ class VolumeCommands:
         rows = await self._storage.copies.rows(meant)
         writing = {id for id, task in self._tasks().items() if running(task)}
         return [{**row, "Open": row["WriterId"] in writing} for row in rows]
+
+    async def _make(self, asked: ask.MakeVolume, exchange: Exchange) -> bool:
+        wanted = LocalVolume(name=asked.name, labels=asked.labels, created=SystemClock().now())
+        return self._storage.uses.create(wanted).volume is wanted
 
     async def _remove(self, asked: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
         use = await asyncio.to_thread(self._storage.uses.inspect, asked.name)
