@@ -11,6 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
+from engine_api import platforms
 from engine_api.build_network import joined
 from engine_api.call import Call, Route, answer
 from engine_api.deeds import to_image
@@ -139,7 +140,7 @@ def _platforms(text: str) -> tuple[str, ...]:
     """Raises Invalid for several: a node keeps an image for one."""
     if "," in text:
         raise Invalid(f"platform {text!r}: one build makes an image for one platform: build each by itself")
-    return (text,) if text else ()
+    return tuple(str(each) for each in platforms.read((text,)) if each.architecture)
 
 
 def _network(mode: str) -> str:

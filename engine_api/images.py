@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp import web
 
-from engine_api import structs, versions
+from engine_api import platforms, structs, versions
 from engine_api.call import Call, Route, answer, done
 from engine_api.containers.look import image_of, no_image, refreshed
 from engine_api.deeds import to_image
@@ -73,12 +73,7 @@ async def _inspected(call: Call, name: str) -> Image:
         found = await nodes.ask(call.client, InspectImage(name=name))
     except NotFound:
         raise no_image(name) from None
-    own = found.get("Os"), found.get("Architecture")
-    asked = [
-        set(re.findall(r"\w+", text)) for key in ("platform", "platforms") for text in call.texts(key) if text
-    ]
-    if asked and not any(words.issuperset(own) for words in asked):
-        raise NotFound(f"image {name} is here for {own[0]}/{own[1]} alone")
+    platforms.check(name, found, platforms.read((*call.texts("platform"), *call.texts("platforms"))))
     return found
 
 
@@ -176,6 +171,8 @@ async def get_all(call: Call) -> web.StreamResponse:
 
 async def load(call: Call) -> web.StreamResponse:
     names: list[str] = []
+    wanted = platforms.read(call.texts("platform"))
+    asked = LoadImages(platforms=tuple(f"{each.os}/{each.architecture}" for each in wanted))
 
     def last(result: Mapping[str, Any]) -> list[Line]:
         names.extend(result["loaded"])
@@ -183,7 +180,7 @@ async def load(call: Call) -> web.StreamResponse:
 
     response = await told(
         call,
-        lambda say: nodes.ask(call.client, LoadImages(), data=body(call), say=say),
+        lambda say: nodes.ask(call.client, asked, data=body(call), say=say),
         lambda text: None,
         last,
         begun=True,

@@ -10,7 +10,7 @@ from typing import Any
 
 from aiohttp import web
 
-from engine_api import structs
+from engine_api import platforms, structs
 from engine_api.call import Call, Route, answer, refusal
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, lines, stream, told
@@ -20,6 +20,7 @@ from pyswarm.node_commands import (
     CheckLogin,
     DescribeImage,
     ImportImage,
+    InspectImage,
     ListImages,
     ListTags,
     PullImage,
@@ -115,28 +116,30 @@ def _bytes(amount: str, unit: str | None) -> int:
 async def create(call: Call) -> web.StreamResponse:
     """Pull a tag; without one, all that the registry has."""
     name, tag, auth = call.text("fromImage"), call.text("tag"), call.registry_auth()
+    platform = next((str(each) for each in platforms.read(call.texts("platform")) if each.architecture), "")
     if source := call.text("fromSrc"):
-        return await _taken(call, source)
+        return await _taken(call, source, platform)
     if not name:
         raise Invalid("name an image to pull (fromImage), or an archive to import (fromSrc)")
     if tag or _is_tagged(name):
-        return await _streamed(call, _pulled(call, tagged(name, tag), auth))
+        return await _streamed(call, _pulled(call, tagged(name, tag), auth, platform))
 
     async def everything() -> AsyncGenerator[Line]:
         for each in await nodes.ask(call.client, ListTags(repository=name, auth=auth)):
-            async with aclosing(_pulled(call, tagged(name, each), auth)) as found:
+            async with aclosing(_pulled(call, tagged(name, each), auth, platform)) as found:
                 async for line in found:
                     yield line
 
     return await _streamed(call, everything())
 
 
-async def _taken(call: Call, source: str) -> web.StreamResponse:
+async def _taken(call: Call, source: str, platform: str) -> web.StreamResponse:
     """Import a root file system: from a URL, or from the body (`-`)."""
     asked = ImportImage(
         source=source,
         name=tagged(call.text("repo"), call.text("tag")) if call.text("repo") else "",
         message=call.text("message"),
+        platform=platform,
         changes=tuple(line for text in call.texts("changes") for line in text.splitlines() if line.strip()),
     )
     data = body(call) if source == "-" else None
@@ -153,9 +156,9 @@ async def _taken(call: Call, source: str) -> web.StreamResponse:
     )
 
 
-async def _pulled(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
+async def _pulled(call: Call, reference: str, auth: str, platform: str) -> AsyncGenerator[Line]:
     wanted, layers = parse(reference), Layers(PULL)
-    asked = PullImage(reference=reference, auth=auth, platform=call.text("platform"), bars=True)
+    asked = PullImage(reference=reference, auth=auth, platform=platform, bars=True)
     begun: Line = {"status": f"Pulling from {wanted.path}", "id": wanted.digest or wanted.tag}
 
     def last(result: Mapping[str, Any]) -> list[Line]:
@@ -192,6 +195,9 @@ async def push(call: Call) -> web.StreamResponse:
     name, auth = call.part("name"), call.registry_auth()
     chosen = [tagged(name, call.text("tag"))] if call.text("tag") else await tags_here(call, name)
     repository = parse(name).repository
+    if wanted := platforms.read(call.texts("platform")):
+        for reference in chosen:
+            platforms.check(reference, await nodes.ask(call.client, InspectImage(name=reference)), wanted)
 
     async def everything() -> AsyncGenerator[Line]:
         yield {"status": f"The push refers to repository [{repository}]"}

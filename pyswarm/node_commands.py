@@ -329,6 +329,8 @@ class LoadImages(NodeRequest[Loaded]):
     """Those of the docker archive that follows: their names."""
 
     verb = "image.load"
+    platforms: tuple[str, ...] = ()
+    """Those alone that are for one of these: `linux/arm64`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -342,6 +344,8 @@ class ImportImage(NodeRequest[Identified]):
     message: str = ""
     changes: tuple[str, ...] = ()
     """Lines of a Dockerfile."""
+    platform: str = ""
+    """`linux/arm/v7`; the node's own where it is not said."""
 
 
 # ------------------------------------------------------------------------------------------------- volumes

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from aiohttp import web
 
+from engine_api import platforms
 from engine_api.call import Call, Route, answer
 from engine_api.containers import asked, free_ports, host_config, naming, refusals, view
 from engine_api.containers.look import find, no_image
@@ -18,7 +19,6 @@ from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm import nodes
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
-from pyswarm.constraints import normal_architecture
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.labels import ANONYMOUS
 from pyswarm.names import random_name
@@ -33,7 +33,7 @@ async def create(call: Call) -> web.Response:
     if not image:
         raise Invalid("no image was said: name one in Image")
     known = await _image(call.client, image)
-    _check_platform(image, known, call.text("platform"))
+    platforms.check(image, known, platforms.read(call.texts("platform")))
     node = (await call.client.info()).node_id
     name = call.text("name").removeprefix("/") or random_name(RandomIds())
     naming.check(name)
@@ -80,18 +80,6 @@ async def _image(client: Client, name: str) -> Json:
         return await nodes.ask(client, InspectImage(name=name))
     except NotFound:
         raise no_image(name) from None
-
-
-def _check_platform(name: str, image: Json, wanted: str) -> None:
-    """`docker run --platform`: raise NotFound for an image of another platform, so that docker's client pulls one."""
-    found = (image.get("Os") or "linux", normal_architecture(image.get("Architecture") or ""))
-    words = wanted.lower().split("/")
-    os, architecture = (words[0], words[1]) if len(words) > 1 else ("linux", words[0])
-    if wanted not in ("", "linux") and (os, normal_architecture(architecture)) != found:
-        raise NotFound(
-            f"image with reference {name} was found but its platform ({'/'.join(found)}) does not match the specified "
-            f"platform ({wanted})"
-        )
 
 
 async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:

@@ -192,7 +192,7 @@ class ImageCommands:
     async def _load(self, asked: ask.LoadImages, exchange: Exchange) -> ask.Loaded:
         async with self._work("load-") as work:
             await exchange.save(work / "images.tar")
-            return {"loaded": list(await self._images.load(work / "images.tar"))}
+            return {"loaded": list(await self._images.load(work / "images.tar", asked.platforms))}
 
     async def _import(self, asked: ask.ImportImage, exchange: Exchange) -> ask.Identified:
         async with self._work("import-") as work:
@@ -204,6 +204,7 @@ class ImageCommands:
                 name=asked.name,
                 comment=asked.message or f"Imported from {asked.source}",
                 instructions=asked.changes,
+                platform=asked.platform,
             )
             return {"id": await self._images.take(work / "files.tar", said)}
 

@@ -66,11 +66,14 @@ class Archives:
             "manifests": [data.decode(errors="surrogateescape") for data in manifests],
         }
 
-    async def load(self, source: Path) -> Sequence[str]:
-        """Read a docker archive into the store; returns the names of its images, ids of those without."""
+    async def load(self, source: Path, platforms: Sequence[str] = ()) -> Sequence[str]:
+        """Read a docker archive into the store, or what it has for the `platforms`; returns the names of its
+        images, ids of those without."""
         loaded: list[str] = []
         known = await asyncio.to_thread(_read_known, source)
         for number, found in enumerate(await asyncio.to_thread(names, source)):
+            if platforms and await asyncio.to_thread(_platform, source, number) not in platforms:
+                continue
             image_id = await self._buildah.make_image(
                 "pull", "--policy=always", f"docker-archive:{source}:@{number}"
             )
@@ -160,6 +163,13 @@ def merge(archives: Sequence[Path], target: Path) -> None:
 def names(archive: Path) -> Sequence[Sequence[str]]:
     """The names of each image, in the archive's order. Raises Invalid for what is no archive of docker's."""
     return [tuple(str(name) for name in image.get("RepoTags") or ()) for image in _index(archive)]
+
+
+def _platform(archive: Path, number: int) -> str:
+    """Of one of its images: `linux/arm64`."""
+    found = _read(archive, str(_index(archive)[number].get("Config")))
+    config = cast("Mapping[str, Any]", found if isinstance(found, dict) else {})
+    return f"{config.get('os')}/{config.get('architecture')}"
 
 
 def _index(path: Path) -> list[dict[str, Any]]:

@@ -41,6 +41,8 @@ class Said:
     comment: str = ""
     instructions: Sequence[str] = ()
     """Lines of a Dockerfile that say how the image is run."""
+    platform: str = ""
+    """`linux/arm/v7`"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -184,6 +186,7 @@ class Builder:
                 ("--author", made.author),
                 ("--comment", made.comment),
                 ("--history-comment", history),
+                *zip(("--os", "--arch", "--variant"), made.platform.split("/"), strict=False),
             )
             if words := [word for pair in said if pair[1] for word in pair]:
                 await self._buildah.run("config", *words, container)

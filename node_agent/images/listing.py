@@ -75,6 +75,7 @@ class Listing:
             "Author": raw.get("author", ""),
             "Comment": raw.get("comment", ""),
             "Architecture": raw.get("architecture", ""),
+            **({"Variant": raw["variant"]} if raw.get("variant") else {}),
             "Os": raw.get("os", ""),
             "Size": sum(self._library.store.layers([image]).values()),
             "Config": raw.get("config") or {},
