@@ -17,6 +17,7 @@ from node_agent.images import dockerfile
 from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags
 from node_agent.images.build_inputs import BuildInputs
+from node_agent.images.dockerfile.reading import instructions as read_instructions
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from pyswarm.clock import RandomIds
@@ -28,6 +29,19 @@ from pyswarm.references import insecure, parse
 _DOCKERFILES = ("Containerfile", "Dockerfile")
 OF_CONTAINER = "made of container "
 """In the history of an image, before the id of the container that it was made of, and that of its image."""
+_CHANGES = (
+    "",
+    "CMD",
+    "ENTRYPOINT",
+    "ENV",
+    "EXPOSE",
+    "HEALTHCHECK",
+    "LABEL",
+    "STOPSIGNAL",
+    "USER",
+    "VOLUME",
+    "WORKDIR",
+)
 _ENDED = re.compile(r"subprocess exited with status \d+")
 """What buildah says of a failed step on the step's own standard error; the error that is raised says it, too."""
 
@@ -202,7 +216,10 @@ class Builder:
         return image_id
 
     async def _configured(self, base: str, instructions: Sequence[str]) -> str:
-        """The same image, to be run as the instructions say."""
+        """The same image, to be run as the instructions say. Raises Invalid for one that would change its files."""
+        for each in read_instructions("\n".join(instructions)):
+            if each.word not in _CHANGES and not each.head.upper().lstrip().startswith("ONBUILD"):
+                raise Invalid(f"{each.word} is not a valid change command")
         with self._buildah.scratch("commit") as empty:
             text = "\n".join((f"FROM {base}", *instructions, ""))
             return await self.build(BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None)
