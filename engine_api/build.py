@@ -13,7 +13,7 @@ from aiohttp import web
 
 from engine_api import platforms
 from engine_api.build_network import joined
-from engine_api.call import Call, Route, answer
+from engine_api.call import Call, Route, answer, done
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, told
 from engine_api.structs.fields import as_labels, as_list, as_object, as_texts
@@ -26,6 +26,16 @@ from pyswarm.references import familiar
 
 _STEP = re.compile(r"STEP (\d+/\d+): (.*)")
 _FAILED = re.compile(r'building at STEP "RUN (.*)": (?:while running runtime: )?exit status (\d+)', re.DOTALL)
+_WORDS = (
+    (r'^no contents in ".*/(.*)"', r"the Dockerfile (\1) cannot be empty"),
+    (r'^The target (".*") was not found', r"target stage \1 could not be found"),
+    (r"^cannot find Containerfile or Dockerfile", "Cannot locate specified Dockerfile: Dockerfile"),
+    (
+        r'STEP "(COPY|ADD) .*checking on sources under .*/context": copier: stat: "/?(.*)": no such file',
+        r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",
+    ),
+)
+"""buildah's, which name the agent's own directories, and docker's."""
 _PLAIN = "\x1b[0m"
 """Ends a colour."""
 _LIMITS = (
@@ -91,7 +101,8 @@ def failed(text: str) -> str:
     """What broke a build off, as docker says it; pure."""
     found = _FAILED.search(text)
     if found is None:
-        return text
+        reworded = (match.expand(theirs) for ours, theirs in _WORDS if (match := re.search(ours, text)))
+        return next(reworded, text)
     command = found[1] if found[1].startswith("[") else f"/bin/sh -c {found[1]}"
     return f"The command '{command}' returned a non-zero code: {found[2]}"
 
@@ -176,4 +187,14 @@ async def prune(call: Call) -> web.Response:
     return answer({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})
 
 
-ROUTES = (Route("POST", "/build", build), Route("POST", "/build/prune", prune))
+async def cancel(call: Call) -> web.Response:
+    """Builds end with their connections; dockerd, too, answers so for one that it does not know."""
+    del call
+    return done()
+
+
+ROUTES = (
+    Route("POST", "/build/cancel", cancel),
+    Route("POST", "/build", build),
+    Route("POST", "/build/prune", prune),
+)

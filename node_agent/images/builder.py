@@ -17,7 +17,6 @@ from node_agent.images import dockerfile
 from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags
 from node_agent.images.build_inputs import BuildInputs
-from node_agent.images.dockerfile.reading import instructions as read_instructions
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from pyswarm.clock import RandomIds
@@ -87,6 +86,7 @@ class Builder:
         Invalid with the step that failed."""
         text, made = _dockerfile(request), dockerfile.Written("", {}, {})
         if text is not None:
+            dockerfile.check(text)
             made = await BuildInputs(self._library, request, partial(self._built, progress)).dockerfile(text)
         for warning in made.warnings:
             progress(f"Warning: {warning}")
@@ -217,7 +217,7 @@ class Builder:
 
     async def _configured(self, base: str, instructions: Sequence[str]) -> str:
         """The same image, to be run as the instructions say. Raises Invalid for one that would change its files."""
-        for each in read_instructions("\n".join(instructions)):
+        for each in dockerfile.instructions("\n".join(instructions)):
             if each.word not in _CHANGES and not each.head.upper().lstrip().startswith("ONBUILD"):
                 raise Invalid(f"{each.word} is not a valid change command")
         with self._buildah.scratch("commit") as empty:

@@ -12,6 +12,22 @@ _LINE = re.compile(r"[^\n]*\n|[^\n]+")
 _ESCAPE = re.compile(r"#\s*escape\s*=\s*([\\`])\s*\Z", re.IGNORECASE)
 _DIRECTIVE = re.compile(r"#\s*\w+\s*=")
 _INSTRUCTION = re.compile(r"\s*(?:ONBUILD\s+)?([A-Za-z]+)(?:\s+|\Z)", re.IGNORECASE)
+_KNOWN = (
+    *(
+        "ADD",
+        "ARG",
+        "CMD",
+        "COPY",
+        "ENTRYPOINT",
+        "ENV",
+        "EXPOSE",
+        "FROM",
+        "HEALTHCHECK",
+        "LABEL",
+        "MAINTAINER",
+    ),
+    *("ONBUILD", "RUN", "SHELL", "STOPSIGNAL", "USER", "VOLUME", "WORKDIR"),
+)
 WORD = re.compile(r"""(?:[^\s"'\\]|\\.|"(?:[^"\\]|\\.)*"|'[^']*')+""")
 HEREDOC = re.compile(r"""\d*<<(-?)(?:"([^"<]+)"|'([^'<]+)'|([^<"']+))\Z""")
 
@@ -58,6 +74,15 @@ def instructions(text: str) -> Iterator[Instruction]:
         named = _heredocs(rest) if word in ("RUN", "COPY", "ADD") else []
         documents = [_document(name, lines) for name in named]
         yield Instruction(raw, joined[: start.end()], word, rest, documents)
+
+
+def check(text: str) -> None:
+    """Raise Invalid for an instruction that there is not, before any step is run."""
+    line = 1
+    for each in instructions(text):
+        if each.word and each.word not in _KNOWN:
+            raise Invalid(f"dockerfile parse error on line {line}: unknown instruction: {each.word}")
+        line += each.raw.count("\n") + sum(document.text.count("\n") + 1 for document in each.documents)
 
 
 def _continued(line: str, lines: Iterator[str], escape: str) -> tuple[str, str]:
