@@ -222,6 +222,7 @@ class ImageCommands:
 def _summary(image: ImageSummary) -> dict[str, Any]:
     return {
         "Id": f"sha256:{image.id}",
+        "ParentId": image.parent,
         "RepoTags": list(image.names),
         "RepoDigests": list(image.digests),
         "Created": int(image.created),

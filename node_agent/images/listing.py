@@ -33,6 +33,8 @@ class ImageSummary:
     """1 when a task here uses it (or used it a moment ago)."""
     shared: int
     """Those bytes of `size` that other images have, too."""
+    parent: str = ""
+    """The id of the image that it was built on, with `sha256:`."""
 
 
 class Listing:
@@ -58,10 +60,16 @@ class Listing:
             digests=_repo_digests(self._library.origins.digests(image)),
             created=image.created,
             size=sum(layers.values()),
+            parent=self._parent(image),
             labels=self._library.store.config(image).labels,
             containers=1 if image.id in used else 0,
             shared=sum(size for layer, size in layers.items() if common[layer] > 1),
         )
+
+    def _parent(self, image: StoredImage) -> str:
+        store = self._library.store
+        built_on = (f"sha256:{each.id}" for each in store.ancestors(image))
+        return made_of(store.raw_config(image))["Parent"] or next(built_on, "")
 
     async def inspect(self, reference: str) -> Mapping[str, Any]:
         """An image with the Engine API's field names (`docker image inspect`)."""
@@ -80,6 +88,7 @@ class Listing:
             "Size": sum(self._library.store.layers([image]).values()),
             "Config": raw.get("config") or {},
             **made_of(raw),
+            "Parent": self._parent(image),
             "ContainerConfig": raw.get("container_config") or {},
             "RootFS": {
                 "Type": "layers",
@@ -106,10 +115,12 @@ class Listing:
                     "Size": 0 if step.get("empty_layer") or not sizes else sizes.pop(),
                 },
             )
-        if shown:
-            tags = list(familiar_names(image)) or None
-            said = str(raw.get("comment") or "")
-            shown[0] = {**shown[0], "Id": f"sha256:{image.id}", "Tags": tags, "Comment": said}
+        for each in (*reversed(self._library.store.ancestors(image)), image):
+            its = self._library.store.raw_config(each)
+            at = len(shown) - len(its.get("history") or ())
+            if 0 <= at < len(shown):
+                said = {"Tags": list(familiar_names(each)) or None, "Comment": str(its.get("comment") or "")}
+                shown[at] = {**shown[at], "Id": f"sha256:{each.id}", **said}
         return shown
 
 

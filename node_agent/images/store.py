@@ -83,6 +83,7 @@ class ImageStore:
         self._images: Sequence[StoredImage] = ()
         self._by_name: Mapping[str, StoredImage] = {}
         self._by_digest: Mapping[str, StoredImage] = {}
+        self._whole_ids: Mapping[str, StoredImage] = {}
         self._found: dict[str, StoredImage] = {}
         self._configs: dict[str, Mapping[str, Any]] = {}
 
@@ -105,6 +106,7 @@ class ImageStore:
         entries = _load_list(self._images_file) if stamp else []
         self._images = sorted(map(_record, entries), key=lambda image: (-image.created, image.id))
         self._by_name = {name: image for image in reversed(self._images) for name in image.names}
+        self._whole_ids = {f"sha256:{image.id}": image for image in self._images}
         kept = self._kept_digests()
         self._by_digest = {
             digest: image
@@ -209,6 +211,15 @@ class ImageStore:
                 ) from error
             self._configs[image.id] = cast("Mapping[str, Any]", data)
         return self._configs[image.id]
+
+    def ancestors(self, image: StoredImage) -> Sequence[StoredImage]:
+        """The images that it was built on, step by step, as far as they are here; the nearest first."""
+        found: list[StoredImage] = []
+        while (id := self.raw_config(image).get("parent")) and (
+            parent := self._whole_ids.get(id)
+        ) is not None:
+            found.append(image := parent)
+        return found
 
     def config(self, image: StoredImage) -> ImageConfig:
         """What the agent needs of the configuration."""
