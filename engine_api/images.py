@@ -12,8 +12,10 @@ from aiohttp import web
 from engine_api import platforms, structs, versions
 from engine_api.call import Call, Route, answer, done
 from engine_api.containers.look import image_of, no_image, refreshed
+from engine_api.containers.view import Container, containers
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, sent, told
+from engine_api.structs.images import flag
 from engine_api.transfers import tagged, tags_here
 from pyswarm import nodes
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -27,6 +29,7 @@ from pyswarm.node_commands import (
     SaveImages,
     TagImage,
 )
+from pyswarm.objects import Task
 from pyswarm.pruning import chosen
 from pyswarm.references import familiar
 from pyswarm.specs import ServiceSpec
@@ -93,6 +96,8 @@ async def tag(call: Call) -> web.Response:
     name = await _name(call)
     found = await _inspected(call, name)
     target = tagged(call.text("repo"), call.text("tag"))
+    if target.startswith("sha256:"):
+        raise Invalid("refusing to create an ambiguous tag using digest algorithm as name")
     await nodes.ask(call.client, TagImage(source=name, target=target))
     to_image(call, "tag", found["Id"], familiar(target))
     return done(201)
@@ -105,31 +110,54 @@ async def remove(call: Call) -> web.Response:
     name = await _name(call)
     image = await _inspected(call, name)
     if not call.flag("force") and len(image.get("RepoTags") or ()) < 2:
-        await _refuse_if_awaited(call, image)
-    asked = RemoveImages(references=(name,), force=call.flag("force"))
-    return answer(await nodes.ask(call.client, asked))
+        await _refuse_if_awaited(call, name, image)
+    asked = RemoveImages(references=(name,), force=call.flag("force"), keep_parents=call.flag("noprune"))
+    try:
+        return answer(await nodes.ask(call.client, asked))
+    except Conflict as error:
+        users = await _users(call, image, await call.client.tasks([("node", call.backend.config.node_id)]))
+        raise Conflict(_conflict(name, image, users) or str(error)) from None
 
 
-async def _refuse_if_awaited(call: Call, image: Image) -> None:
+async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
+    """This node's containers that have the image, those that run first."""
+    found = containers(await call.client.services(), tasks)
+    here = [each for each in found if each.node == call.backend.config.node_id]
+    users = [each for each in here if (await image_of(call.client, each)).get("Id") == image["Id"]]
+    return sorted(users, key=lambda each: not each.running)
+
+
+def _conflict(name: str, image: Image, users: Sequence[Container]) -> str:
+    """Why an image stays, in the words that docker's clients look for; "" where it is not known."""
+    id = image["Id"].removeprefix("sha256:")
+    if not users:
+        several = len(image.get("RepoTags") or ()) > 1
+        return (
+            several
+            * f"conflict: unable to delete {id[:12]} (must be forced) - image is referenced in multiple repositories"
+        )
+    user = users[0].id[:12]
+    if not id.startswith(name.removeprefix("sha256:")):
+        return (
+            f'conflict: unable to remove repository reference "{name}" (must force) - container {user} is using its '
+            f"referenced image {id[:12]}"
+        )
+    force, state = ("cannot", "running") if users[0].running else ("must", "stopped")
+    return f"conflict: unable to delete {id[:12]} ({force} be forced) - image is being used by {state} container {user}"
+
+
+async def _refuse_if_awaited(call: Call, name: str, image: Image) -> None:
     """Raise Conflict for the image of a container that was never started: its node knows nothing of that one yet."""
-    here = call.backend.config.node_id
-    for service in await call.client.services():
-        if service.spec.standalone and service.spec.stopped:
-            found = await refreshed(call.client, service)
-            if (
-                found.task is None
-                and found.node == here
-                and (await image_of(call.client, found)).get("Id") == image["Id"]
-            ):
-                raise Conflict(
-                    f"conflict: unable to remove {call.part('name')} (must force): container {found.name} is using it"
-                )
+    for each in await _users(call, image, ()):
+        assert each.service is not None, "without tasks, containers are those made by hand"
+        if each.service.spec.stopped and (await refreshed(call.client, each.service)).task is None:
+            raise Conflict(_conflict(name, image, (each,)))
 
 
 async def prune(call: Call) -> web.Response:
     """Remove what no task uses; with `dangling=false` named images too, but for those that services name."""
     pairs = call.filters()
-    everything = ("dangling", "false") in pairs or ("dangling", "0") in pairs
+    everything = not all(flag(value) for key, value in pairs if key == "dangling")
     meant = chosen([pair for pair in pairs if pair[0] != "dangling"], call.backend.clock.now())
     specs: list[ServiceSpec] = []
     for service in await call.client.services():
@@ -141,8 +169,12 @@ async def prune(call: Call) -> web.Response:
         without=tuple(meant.without),
         keep=tuple(sorted({spec.task.container.image for spec in specs})),
     )
+    before = await nodes.ask(call.client, ListImages(users=False)) if everything else ()
+    names = {each["Id"]: each["RepoTags"] for each in before}
     result = await nodes.ask(call.client, asked)
-    deleted = [{"Deleted": f"sha256:{id}"} for id in result["deleted"]]
+    deleted: list[Mapping[str, str]] = []
+    for id in (f"sha256:{each}" for each in result["deleted"]):
+        deleted += [*({"Untagged": name} for name in names.get(id, ())), {"Deleted": id}]
     return answer({"ImagesDeleted": deleted or None, "SpaceReclaimed": result["reclaimed"]})
 
 

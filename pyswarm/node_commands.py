@@ -153,6 +153,7 @@ class RemoveImages(NodeRequest[list[dict[str, str]]]):
     verb = "image.rm"
     references: tuple[str, ...]
     force: bool = False
+    keep_parents: bool = False
 
 
 class Pruned(TypedDict):

@@ -21,7 +21,7 @@ def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float
     `reference` an image has the names alone that match. Raises Invalid for an unknown filter, NotFound for an
     image of `before` or `since` that is not among them."""
     filters = by_key(pairs, FILTERS)
-    dangling = [_flag(value) for value in filters.get("dangling", ())]
+    dangling = [flag(value) for value in filters.get("dangling", ())]
     before = [_named(images, ref)["Created"] for ref in filters.get("before", ())]
     before += [moment(value, now) for value in filters.get("until", ())]
     since = [_named(images, ref)["Created"] for ref in filters.get("since", ())]
@@ -37,7 +37,8 @@ def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float
     return [image for image in found if not patterns or image["RepoTags"] or image["RepoDigests"]]
 
 
-def _flag(text: str) -> bool:
+def flag(text: str) -> bool:
+    """The value of the filter `dangling`. Raises Invalid."""
     if text not in ("true", "1", "false", "0"):
         raise Invalid(f"invalid filter 'dangling={text}': write true or false")
     return text in ("true", "1")

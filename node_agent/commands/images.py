@@ -135,7 +135,9 @@ class ImageCommands:
         await self._release()
         rows: list[dict[str, str]] = []
         for reference in asked.references:
-            for line in await self._images.remove(reference, force=asked.force):
+            for line in await self._images.remove(
+                reference, force=asked.force, parents=not asked.keep_parents
+            ):
                 word, _, what = line.partition(": ")
                 rows.append({word: what})
         return rows

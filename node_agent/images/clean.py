@@ -25,9 +25,10 @@ class Cleaner:
         self._holders = holders
         self._pulls = pulls
 
-    async def remove(self, reference: str, *, force: bool = False) -> Sequence[str]:
+    async def remove(self, reference: str, *, force: bool = False, parents: bool = True) -> Sequence[str]:
         """Remove a name, and the image with its last name; Conflict while a task here uses it, but `force`
-        takes the name. Returns lines as docker prints them."""
+        takes the name. With `parents` those that have no name and no other child go with it. Returns lines as
+        docker prints them."""
         image = self._library.get(reference)
         names = _named(image, reference)
         if force and not names and "@" in reference:  # other repositories' names stay
@@ -45,8 +46,25 @@ class Cleaner:
             )
         if not names and len(image.names) > 1 and not force:
             raise Conflict(f"cannot remove image {reference}: it has several names; use --force")
-        await self._library.buildah.run("rmi", *(image.names or (image.id,)))
-        return [*(f"Untagged: {familiar(name)}" for name in image.names), f"Deleted: sha256:{image.id}"]
+        gone = await self._delete(image, parents=parents)
+        return [
+            *(f"Untagged: {familiar(name)}" for name in image.names),
+            *(f"Deleted: sha256:{id}" for id in gone),
+        ]
+
+    async def _delete(self, image: StoredImage, *, parents: bool) -> Sequence[str]:
+        """The ids of what is gone. buildah spares no parent but one with a name: so it has one meanwhile."""
+        ancestors = self._library.store.ancestors(image)
+        spare = "" if parents or not ancestors or ancestors[0].names else f"localhost/spared:{image.id}"
+        if spare:
+            await self._library.buildah.run("tag", ancestors[0].id, spare)
+        try:
+            await self._library.buildah.run("rmi", *(image.names or (image.id,)))
+        finally:
+            if spare:
+                await self._library.names.take_away((spare,))
+        left = {each.id for each in self._library.store.images()}
+        return [image.id, *(each.id for each in ancestors if each.id not in left)]
 
     async def prune(
         self,
