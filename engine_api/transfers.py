@@ -264,13 +264,16 @@ async def login(call: Call) -> web.Response:
     user = structs.login(await call.body())
     server = key(user.server)
     asked = CheckLogin(
-        server="docker.io" if server == HUB else server, username=user.name, password=user.password
+        server="docker.io" if server == HUB else server,
+        username=user.name,
+        password=user.password,
+        identity_token=user.identity_token,
     )
     try:
         await nodes.ask(call.client, asked)
     except PermissionDenied:
         return refusal(401, "unauthorized: incorrect username or password")
-    return answer({"Status": "Login Succeeded", "IdentityToken": ""})
+    return answer({"Status": "Login Succeeded", "IdentityToken": user.identity_token})
 
 
 ROUTES = (

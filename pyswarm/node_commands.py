@@ -237,6 +237,7 @@ class CheckLogin(NodeRequest[Nothing]):
     server: str
     username: str = ""
     password: str = ""
+    identity_token: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

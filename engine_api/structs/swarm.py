@@ -266,6 +266,7 @@ class Login:
     server: str
     name: str
     password: str
+    identity_token: str = ""
 
 
 def login(body: object) -> Login:
@@ -275,4 +276,5 @@ def login(body: object) -> Login:
         server=as_text(spec.get("serveraddress"), "serveraddress"),
         name=as_text(spec.get("username"), "username"),
         password=as_text(spec.get("password"), "password"),
+        identity_token=as_text(spec.get("identitytoken"), "identitytoken"),
     )

@@ -122,7 +122,7 @@ class ImageCommands:
         return list(await self._images.search(asked.term, asked.limit or 25, asked.auth))
 
     async def _login(self, asked: ask.CheckLogin, exchange: Exchange) -> ask.Nothing:
-        await self._images.check_login(asked.server, asked.username, asked.password)
+        await self._images.check_login(asked.server, asked.username, asked.password, asked.identity_token)
         return {}
 
     # ------------------------------------------------------------------------------ changing

@@ -85,8 +85,8 @@ class Lookups:
         wanted = parse(repository)
         return await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).tags, wanted)
 
-    async def check_login(self, server: str, username: str, password: str) -> None:
+    async def check_login(self, server: str, username: str, password: str, identity_token: str = "") -> None:
         """PermissionDenied unless the registry accepts this login."""
         reference = parse(f"{server}/x")
-        registry = self._library.registry(reference, Credentials(username, password))
+        registry = self._library.registry(reference, Credentials(username, password, identity_token))
         await asyncio.to_thread(registry.check_login)
