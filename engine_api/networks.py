@@ -14,6 +14,7 @@ from engine_api.call import Call, Pairs, Route, answer, done
 from engine_api.containers.host_config import DEFAULT_NETWORK
 from engine_api.containers.view import Container, containers, endpoints
 from engine_api.structs.fields import as_object
+from engine_api.swarm import NOT_IN_ONE, has_left
 from pyswarm.errors import Conflict, NotFound, PermissionDenied
 from pyswarm.filters import by_key, met
 from pyswarm.names import part_of
@@ -108,6 +109,8 @@ async def create(call: Call) -> web.Response:
         spec = replace(spec, enable_ipv6=True)
     if any(own.spec.driver.name == driver for own in OWN.values()):
         raise PermissionDenied(f'only one instance of "{driver}" network is allowed')
+    if driver == "overlay" and await has_left(call):
+        raise PermissionDenied(NOT_IN_ONE)
     if spec.name in (*PREDEFINED, "default"):
         raise PermissionDenied(f"operation is not permitted on predefined {spec.name} network")
     try:

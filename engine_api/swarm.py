@@ -11,11 +11,12 @@ from engine_api import structs
 from engine_api.call import Call, Route, answer, done, refusal
 from engine_api.containers.watch import removal
 from engine_api.issuers import with_issuer
+from engine_api.structs.fields import as_choice, as_object
 from pyswarm.api import RotateRequest
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Cluster
-from pyswarm.specs import INGRESS
+from pyswarm.specs import INGRESS, NodeSpec
 
 IN_A_SWARM = (
     "This node is already part of a swarm. Use `pyswarm leave` on this machine to leave it, and `pyswarm init` or "
@@ -123,6 +124,7 @@ async def _forget_everything(client: Client) -> None:
             await client.remove("service", service.id)
     for service in services:
         await removal(client, service)
+    await _begin_as(client, NodeSpec(role="manager"))  # one that is drained would start no container
     for secret in await client.secrets():
         await client.remove("secret", secret.id)
     for config in await client.configs():
@@ -133,13 +135,29 @@ async def _forget_everything(client: Client) -> None:
             await client.remove("network", network.id)
 
 
+async def _begin_as(client: Client, spec: NodeSpec) -> None:
+    """Give the swarm's only node a new spec."""
+    for node in await client.nodes():
+        if node.spec != spec:
+            await client.update(node, spec)
+
+
+async def _is_alone(call: Call) -> bool:
+    """Whether the swarm is one that Docker's clients may start anew."""
+    return call.backend.config.docker_swarm and len(await call.client.nodes()) == 1
+
+
 async def init(call: Call) -> web.Response:
-    """Start a new swarm with the settings that are named; addresses and ports are those that the node has."""
-    if not await has_left(call):
+    """Start a new swarm with the settings that are named; addresses and ports are those that the node has. One that
+    is forced to be new keeps all but its tokens: its only manager is all of its quorum already."""
+    body = as_object(await call.body(), "body")
+    if not await has_left(call) and not (body.get("ForceNewCluster") and await _is_alone(call)):
         return refusal(503, IN_A_SWARM)
     cluster = await call.client.get(Cluster, "")
-    spec = structs.new_cluster_spec(await call.body(), cluster.spec)
-    await call.client.update(cluster, spec)
+    availability = as_choice(body.get("Availability"), "Availability", ("active", "pause", "drain"), "active")
+    if cluster.spec.left:
+        await call.client.update(cluster, structs.new_cluster_spec(body, cluster.spec))
+        await _begin_as(call.client, NodeSpec(role="manager", availability=availability))
     if not any(network.spec.ingress for network in await call.client.networks()):
         await call.client.create(INGRESS)
     await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True))

@@ -78,6 +78,9 @@ _NO_SWARM: Mapping[str, Any] = {
     "LocalNodeState": "inactive",
     "ControlAvailable": False,
     "NodeID": "",
+    "NodeAddr": "",
+    "Nodes": 0,
+    "Managers": 0,
     "Cluster": None,
     "RemoteManagers": None,
 }

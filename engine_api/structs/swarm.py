@@ -218,7 +218,9 @@ def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
     spec = as_object(request.get("Spec"), "Spec")
     pools = as_texts(request.get("DefaultAddrPool"), "DefaultAddrPool")
     return replace(
-        cluster_spec(spec, ClusterSpec()),
+        cluster_spec(
+            spec, ClusterSpec(autolock=as_bool(request.get("AutoLockManagers"), "AutoLockManagers"))
+        ),
         default_address_pool=pools or ClusterSpec().default_address_pool,
         subnet_size=as_int(request.get("SubnetSize"), "SubnetSize") or ClusterSpec().subnet_size,
         data_path_port=as_int(request.get("DataPathPort"), "DataPathPort") or present.data_path_port,

@@ -16,7 +16,7 @@ from engine_api.frames import framed
 from pyswarm import pki
 from pyswarm.api import ListRequest, LogMessage
 from pyswarm.objects import Cluster, Network, Node, RootCA, Secret, Service
-from pyswarm.specs import NetworkSpec, ServiceMode, ServiceSpec
+from pyswarm.specs import NetworkSpec, NodeSpec, ServiceMode, ServiceSpec
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over
 
@@ -175,10 +175,10 @@ def test_a_line_of_a_log_has_what_docker_takes_off_it() -> None:
     message = LogMessage(task_id="t", service_id="s", node_id="n", nanos=1_000_000_000, data=b"hello\n")
     ids = b"com.docker.swarm.node.id=n,com.docker.swarm.service.id=s,com.docker.swarm.task.id=t"
     assert (
-        logs.line(message, timestamps=True, details=True)
+        logs.line(message, timestamps=True, details=logs.context(message))
         == b"1970-01-01T00:00:01.000000000Z " + ids + b" hello\n"
     )
-    assert logs.line(message, timestamps=False, details=False) == b"hello\n"
+    assert logs.line(message, timestamps=False, details=None) == b"hello\n"
     assert framed("stderr", b"hello\n") == b"\x02\0\0\0\0\0\0\x06hello\n"
 
 
@@ -207,6 +207,24 @@ async def test_a_node_that_was_made_for_it_leaves_and_begins_again(tmp_path: Pat
         assert (shown["DataPathPort"], shown["Spec"]["Raft"]["SnapshotInterval"]) == (4790, 5)
         assert shown["Spec"]["Orchestration"]["TaskHistoryRetentionLimit"] == 3
         assert await rest("GET", "/services") == await rest("GET", "/secrets") == []
+
+
+async def test_a_new_swarm_has_nothing_of_the_former_one_unless_it_is_forced(tmp_path: Path) -> None:
+    node = Node(id="n" * 25, spec=NodeSpec(role="manager", labels={"a": "b"}, availability="drain"))
+    async with rest_over(tmp_path, Cluster(id="c" * 25), node, live=True, docker_swarm=True) as rest:
+        tokens = (await rest("GET", "/swarm"))["JoinTokens"]
+        await rest("POST", "/swarm/init", {"ForceNewCluster": True}, 200)
+        assert (await rest("GET", "/swarm"))["JoinTokens"] != tokens
+        assert (await rest("GET", "/nodes"))[0]["Spec"]["Labels"] == {"a": "b"}
+        await rest("POST", "/swarm/leave?force=1", status=200)
+        await rest("POST", "/networks/create", {"Name": "wide", "Driver": "overlay"}, 403)
+        await rest("POST", "/swarm/init", {"Availability": "pause", "AutoLockManagers": True}, 200)
+        assert (await rest("GET", "/nodes"))[0]["Spec"] == {
+            "Labels": {},
+            "Role": "manager",
+            "Availability": "pause",
+        }
+        assert (await rest("GET", "/swarm"))["Spec"]["EncryptionConfig"]["AutoLockManagers"]
 
 
 async def test_a_list_that_comes_in_parts_is_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
