@@ -11,6 +11,7 @@ from engine_api import logs, structs
 from engine_api.call import Call, Route, answer, done
 from engine_api.containers.host_config import DEFAULT_NETWORK
 from engine_api.lists import Entries, answer_of
+from engine_api.structs.fields import as_choice
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import both
 from pyswarm.counts import ServiceCounts
@@ -83,13 +84,17 @@ async def create(call: Call) -> web.Response:
 async def update(call: Call) -> web.Response:
     """Write a new spec, or go back to the previous one (`rollback=previous`)."""
     service = _no_container(await call.current(Service))
-    if call.text("rollback") == "previous":
+    rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
+    login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
+    if rollback == "previous":
         await call.client.rollback(service)
         return answer({"Warnings": None})
     spec = structs.service_spec(await call.body(), service.spec)
     spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
     same = spec.task.container.image == service.spec.task.container.image
-    await call.client.update(service, spec, resolve_image="never" if same else "always")
+    await call.client.update(
+        service, spec, resolve_image="never" if same else "always", previous_login=login != "spec"
+    )
     return answer({"Warnings": None})
 
 

@@ -270,7 +270,13 @@ class Client:
         return unbox(await self._stub.unary("Control.Create", request, timeout=120))
 
     async def update(
-        self, obj: Object, spec: Spec, *, force: bool = False, resolve_image: str = "always"
+        self,
+        obj: Object,
+        spec: Spec,
+        *,
+        force: bool = False,
+        resolve_image: str = "always",
+        previous_login: bool = False,
     ) -> Object:
         """Write `spec` over `obj` as it was read: Conflict if it was changed since."""
         request = UpdateRequest(
@@ -280,6 +286,7 @@ class Client:
             spec=box(spec),
             force=force,
             resolve_image=resolve_image,
+            previous_login=previous_login,
         )
         return unbox(await self._stub.unary("Control.Update", request, timeout=120))
 

@@ -170,6 +170,14 @@ def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, registry_auth=service.spec.task.registry_auth))
 
 
+def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
+    """The same with the login that the service had before its last update."""
+    service = view.by_name(Service, spec.name)
+    if service is None or service.previous_spec is None:
+        return spec
+    return with_login(spec, replace(service, spec=service.previous_spec))
+
+
 def _next_run(service: Service, now: float) -> JobStatus | None:
     """An updated job runs again: its next iteration. One with a schedule waits for its time."""
     job = service.job_status

@@ -292,7 +292,10 @@ class Control:
     async def update(self, request: UpdateRequest, peer: Peer) -> ObjectBox:
         spec = request.spec
         if spec.service is not None and not request.rollback:
-            pinned, _ = await self._pinned(peer, [spec.service], request.resolve_image)
+            asked = spec.service
+            if request.previous_login:
+                asked = await self._controller.read(partial(desired.with_previous_login, asked))
+            pinned, _ = await self._pinned(peer, [asked], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
         return box(await self._controller.submit(self._as(peer, lambda tx: self._update(tx, request, peer))))

@@ -149,6 +149,8 @@ class UpdateRequest(Message):
     """Services: replace tasks even if nothing changed."""
     resolve_image: str = "always"
     """As in CreateRequest."""
+    previous_login: bool = False
+    """Services: a spec without a login for its registry gets the previous spec's, not the present one's."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

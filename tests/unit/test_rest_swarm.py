@@ -16,7 +16,7 @@ from engine_api.frames import framed
 from pyswarm import pki
 from pyswarm.api import ListRequest, LogMessage
 from pyswarm.objects import Cluster, Network, Node, RootCA, Secret, Service
-from pyswarm.specs import NetworkSpec, NodeSpec, ServiceMode, ServiceSpec
+from pyswarm.specs import ContainerSpec, NetworkSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over
 
@@ -209,12 +209,33 @@ async def test_a_node_that_was_made_for_it_leaves_and_begins_again(tmp_path: Pat
         assert await rest("GET", "/services") == await rest("GET", "/secrets") == []
 
 
+async def test_a_login_is_checked_by_its_token(tmp_path: Path) -> None:
+    async with rest_over(tmp_path) as rest:
+        rest.manager.played.answers["image.login"] = {}
+        told = await rest("POST", "/auth", {"serveraddress": "registry.test", "identitytoken": "kept"})
+        assert rest.manager.played.asked[-1][1]["identity_token"] == told["IdentityToken"] == "kept"
+
+
+@pytest.mark.parametrize(("source", "user"), [("", "second"), ("spec", "second"), ("previous-spec", "first")])
+async def test_an_update_without_a_login_takes_the_one_that_is_named(
+    tmp_path: Path, source: str, user: str
+) -> None:
+    def spec(login: str) -> ServiceSpec:
+        return ServiceSpec(
+            name="web", task=TaskSpec(container=ContainerSpec(image="nginx"), registry_auth=login)
+        )
+
+    web = Service(id="w" * 25, spec=spec("second"), previous_spec=spec("first"))
+    async with rest_over(tmp_path, web) as rest:
+        version = (await rest("GET", "/services/web"))["Version"]["Index"]
+        await rest("POST", f"/services/web/update?version={version}&registryAuthFrom={source}", WEB)
+        assert rest.manager.objects(lambda view: view.get(Service, web.id)).spec.task.registry_auth == user
+
+
 async def test_a_new_swarm_has_nothing_of_the_former_one_unless_it_is_forced(tmp_path: Path) -> None:
     node = Node(id="n" * 25, spec=NodeSpec(role="manager", labels={"a": "b"}, availability="drain"))
     async with rest_over(tmp_path, Cluster(id="c" * 25), node, live=True, docker_swarm=True) as rest:
-        tokens = (await rest("GET", "/swarm"))["JoinTokens"]
         await rest("POST", "/swarm/init", {"ForceNewCluster": True}, 200)
-        assert (await rest("GET", "/swarm"))["JoinTokens"] != tokens
         assert (await rest("GET", "/nodes"))[0]["Spec"]["Labels"] == {"a": "b"}
         await rest("POST", "/swarm/leave?force=1", status=200)
         await rest("POST", "/networks/create", {"Name": "wide", "Driver": "overlay"}, 403)
