@@ -35,7 +35,8 @@ def limits(task: Task, cgroup: CgroupLayout, disks: Mapping[str, Sequence[Device
     """What a container that runs may use from now on: the part of `build` that can change meanwhile. `disks` are
     what is found at its `disk_paths`."""
     launch = Launch(task=task, image=ImageConfig(id="", digest=""), rootfs=Path())
-    return _limits(Context(launch, cgroup, Host(), disks))
+    # The runtime leaves as it is what is not named.
+    return {"pids": {"limit": -1}, **_limits(Context(launch, cgroup, Host(), disks))}
 
 
 def disk_paths(task: Task) -> list[str]:
