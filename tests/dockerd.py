@@ -12,6 +12,7 @@ from pathlib import Path
 import docker
 from docker.errors import DockerException
 
+from node_agent.mounts import unmount_below
 from tests.compose.differ import oracle
 from tests.e2e.cluster import until
 
@@ -49,6 +50,7 @@ def dockerd(directory: Path, inside: Sequence[str] = ()) -> Iterator[str]:
     finally:
         daemon.terminate()
         daemon.wait(PATIENCE + 30)
+        unmount_below(directory)  # it leaves the host's network there, once a container was on it
 
 
 @contextlib.contextmanager

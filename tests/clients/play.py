@@ -23,6 +23,7 @@ DAYS: Mapping[str, tuple[str, Sequence[str]]] = {
     "compose": ("", ("bash", "compose.sh")),
     "builds": ("", ("bash", "builds.sh")),
     "docker_py": ("", (sys.executable, "docker_py.py")),
+    "single_requests": ("", (sys.executable, "single_requests.py")),
     "dockerode": ("node", ("node", "dockerode.mjs")),
     "testcontainers_node": ("node", ("node", "testcontainers_node.mjs")),
     "testcontainers_python": ("python", (sys.executable, "testcontainers_python.py")),

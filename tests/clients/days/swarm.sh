@@ -77,4 +77,4 @@ until_ sh -c '[ -z "$(docker ps -q --filter label=com.docker.stack.namespace=day
 d stack ls -q
 d config rm motd
 until_ docker secret rm token; until_ docker network rm front
-d rmi -f app:1 | wc -l
+d rmi -f app:1 | sed 's/sha256:.*/ID/' | sort -u | wc -l

@@ -1,0 +1,286 @@
+"""A day of single requests, as libraries in any language send them: the statuses and words that their callers go by.
+
+Wants DOCKER_HOST and the image `busybox` in the engine; prints what was answered.
+"""
+
+import io
+import json
+
+from docker_py import IDLE, api, archive, of, say, until
+
+OTHER = '{"os":"linux","architecture":"s390x"}'
+
+
+def ask(method, path, body=None, *, version="1.51", data=None, **query):
+    url = f"{api.base_url}/v{version}{path}"
+    headers = {"X-Registry-Auth": "e30="}
+    return api.request(method, url, json=body, data=data, params=query, headers=headers, timeout=120)
+
+
+def told(words, response, *, status=True):
+    """Whether an answer has the words. Without `status` where dockerd's is 500 for a client's mistake."""
+    text = response.text
+    if response.status_code >= 400 and text.startswith("{"):
+        text = response.json()["message"]
+    say(words, response.status_code if status else response.status_code >= 400, words in text)
+
+
+def asked_for(command=IDLE, name="", host=None, **config):
+    body = {"Image": "busybox", "Cmd": command, "HostConfig": host or {}, **config}
+    return ask("POST", "/containers/create", body, name=name)
+
+
+def made(*arguments, **options):
+    return asked_for(*arguments, **options).json()["Id"]
+
+
+def started(*arguments, **options):
+    api.start(id := made(*arguments, **options))
+    return id
+
+
+def output(script, **options):
+    api.wait(id := started(["sh", "-c", script], **options))
+    return api.logs(id)
+
+
+def shown(id, version="1.51"):
+    return ask("GET", f"/containers/{id}/json", version=version).json()
+
+
+def built(text, **options):
+    lines = api.build(fileobj=io.BytesIO(text.encode()), rm=True, forcerm=True, decode=True, **options)
+    return next(line["aux"]["ID"] for line in list(lines) if "aux" in line)
+
+
+def mistakes():
+    started(name="base")
+    shared = {"NetworkMode": "container:base"}
+    for words, host in (
+        ("mount path must be absolute", {"Tmpfs": {"t": ""}}),
+        ("destination can't be '/'", {"Tmpfs": {"//": ""}}),
+        ("field Target must not be empty", {"Mounts": [{"Type": "volume"}]}),
+        ("field Source must not be empty", {"Mounts": [{"Type": "bind", "Target": "/x"}]}),
+        (
+            "field Source must not be specified",
+            {"Mounts": [{"Type": "tmpfs", "Source": "/a", "Target": "/x"}]},
+        ),
+        ("mount type unknown", {"Mounts": [{"Type": "x", "Target": "/x"}]}),
+        ("Duplicate mount point: /x", {"Binds": ["/tmp:/x", "/etc:/x"]}),
+        ("could not get container for nosuch", {"Links": ["nosuch"]}),
+        ("No such container: nosuch", {"PidMode": "container:nosuch"}),
+        ("invalid IPC mode: x", {"IpcMode": "x"}),
+        ("invalid PID mode: container", {"PidMode": "container"}),
+        ("invalid UTS mode: x", {"UTSMode": "x"}),
+        ("invalid cgroup namespace mode: x", {"CgroupnsMode": "x"}),
+        ("invalid isolation", {"Isolation": "hyperv"}),
+        ("invalid Annotations", {"Annotations": {"": "a"}}),
+        ('invalid CapAdd: unknown capability: "CAP_X"', {"CapAdd": ["x"]}),
+        ("range of CPUs is from 0.01 to", {"NanoCpus": 10**13}),
+        ("Invalid value 1-,x for cpuset cpus", {"CpusetCpus": "1-,x"}),
+        ("invalid CPU shares (-1)", {"CpuShares": -1}),
+        ("Minimum memory limit allowed is 6MB", {"Memory": -1}),
+        ("invalid restart policy: unknown policy 'x'", {"RestartPolicy": {"Name": "x"}}),
+        ("can only be used with 'on-failure'", {"RestartPolicy": {"Name": "always", "MaximumRetryCount": 2}}),
+        ("count cannot be negative", {"RestartPolicy": {"Name": "on-failure", "MaximumRetryCount": -2}}),
+        ('invalid IP address in add-host: "b"', {"ExtraHosts": ["a:b"]}),
+        ('invalid port specification: "99999"', {"PortBindings": {"80/tcp": [{"HostPort": "99999"}]}}),
+        ("conflicting options: dns and the network mode", {**shared, "Dns": ["127.0.0.9"]}),
+        ("conflicting options: port publishing", {**shared, "PublishAllPorts": True}),
+        ("host type networking can't be used with links", {"NetworkMode": "host", "Links": ["base:b"]}),
+    ):
+        told(words, asked_for(host=host))
+    told("invalid mode: ro,rw", asked_for(host={"Binds": ["/tmp:/x:ro,rw"]}), status=False)
+    told("conflicting options: hostname and the network mode", asked_for(host=shared, Hostname="h"))
+    told("invalid environment variable: =a", asked_for(Env=["=a"]))
+    told("invalid signal: x", asked_for(StopSignal="x"))
+    told("invalid reference format", asked_for(Image="UPPER"))
+    told("invalid signal: x", ask("POST", "/containers/base/kill", signal="x"))
+    told("invalid signal: x", ask("POST", "/containers/base/stop", signal="x"), status=False)
+    told("non-empty request body", ask("POST", "/containers/base/start", {"Binds": ["/a:/b"]}))
+    told("value out of range", ask("POST", "/containers/base/resize", h=1 << 32, w=1))
+    told("invalid syntax", ask("POST", "/containers/base/resize"))
+    told("invalid filter 'exited=x'", ask("GET", "/containers/json", filters='{"exited":["x"]}'))
+    told("cannot be after `until`", ask("GET", "/events", since=10, until=5))
+    api.pause("base")
+    told("unpause the container before attach", ask("POST", "/containers/base/attach", stdout=1))
+    told("paused and must be unpaused first", ask("DELETE", "/containers/base"))
+    silent = made(host={"LogConfig": {"Type": "none"}})
+    told("does not support reading", ask("GET", f"/containers/{silent}/logs", stdout=1), status=False)
+
+
+def settings():
+    say("no hurry", shown(made(StopTimeout=-1))["Config"]["StopTimeout"])
+    say("local logs", output("echo kept", host={"LogConfig": {"Type": "local"}}))
+    own = {"MaskedPaths": ["/bin/yes"], "ReadonlyPaths": ["/www"]}
+    script = "touch /www/f; cut -d' ' -f2 /proc/mounts | grep -c '^/proc/.'"
+    say("paths", output(script, host={"ReadonlyPaths": ["/www"], "MaskedPaths": ["/root"]}))
+    say("paths shown", of(shown(made(host=own))["HostConfig"], "MaskedPaths ReadonlyPaths SecurityOpt"))
+    host = shown(made(host={"NetworkMode": "default"}))["HostConfig"]
+    say("unsaid", {name: host[name] for name in ("NetworkMode", "CapAdd", "Links", "Dns", "VolumesFrom")})
+    twice = started(["hostname"])
+    for step in (api.wait, api.start, api.wait):
+        step(twice)
+    say(
+        "called by its id",
+        {*api.logs(twice).decode().split(), shown(twice)["Config"]["Hostname"]} == {twice[:12]},
+    )
+    say("known for a container", output("ls /.dockerenv"))
+    exposed = started(ExposedPorts={"81/tcp": {}})
+    (listed,) = api.containers(filters={"id": exposed})
+    say("exposed", listed["Ports"], shown(exposed)["NetworkSettings"]["Ports"])
+    say("found by it", len(api.containers(filters={"expose": "81"})))
+    options = {"Type": "json-file", "Config": {"labels": "a", "env": "E"}}
+    api.wait(detailed := started(["echo", "x"], host={"LogConfig": options}, Labels={"a": "b"}, Env=["E=1"]))
+    say("details", ask("GET", f"/containers/{detailed}/logs", stdout=1, details=1).content[8:])
+    ask("POST", f"/containers/{(lost := made(['nosuch']))}/start")
+    say("why it did not start", "not found" in api.wait(lost).get("Error", {}).get("Message", ""))
+
+
+def mounts():
+    host = {
+        "Binds": ["/tmp:/a:rw", "named:/b:ro"],
+        "Mounts": [{"Type": "bind", "Source": "/tmp", "Target": "/c", "ReadOnly": True}],
+        "Tmpfs": {"/d": ""},
+    }
+    found = shown(made(host=host))
+    say("modes", sorted((each["Destination"], each["Mode"]) for each in found["Mounts"]))
+    found = shown(holder := made(host={"Mounts": host["Mounts"]}, Volumes={"/e": {}}))
+    say("no binds", found["HostConfig"]["Binds"])
+    (name,) = (each["Name"] for each in found["Mounts"] if each["Type"] == "volume")
+    say("a volume before the start", ask("GET", f"/volumes/{name}").json().get("Labels"))
+    api.remove_container(holder, v=True)
+    say("removed with it", ask("GET", f"/volumes/{name}").status_code)
+    told("volume is in use", ask("DELETE", "/volumes/named"))
+    say("by an expression", [each["Name"] for each in api.volumes({"name": "^n(a|b)+m.d$"})["Volumes"]])
+
+
+def limits():
+    one = started(host={"Memory": 64 << 20, "PidsLimit": 30})
+    say("swap", shown(one)["HostConfig"]["MemorySwap"])
+    told(
+        "update the memoryswap at the same time",
+        ask("POST", f"/containers/{one}/update", {"Memory": 1 << 30}),
+    )
+    ask("POST", f"/containers/{one}/update", {"Memory": 32 << 20, "PidsLimit": 0})
+    say("changed", of(shown(one)["HostConfig"], "Memory MemorySwap PidsLimit"))
+    many = api.exec_create(one, ["sh", "-c", "for n in $(seq 40); do sleep 1 & done; wait; echo all"])
+    say("without a limit", api.exec_start(many))
+    always = {"RestartPolicy": {"Name": "always"}}
+    told(
+        "AutoRemove is enabled", ask("POST", f"/containers/{made(host={'AutoRemove': True})}/update", always)
+    )
+    loop = started(["false"], host=always)
+    until(lambda: shown(loop)["RestartCount"] > 3)
+    state = until(lambda: (now := shown(loop)["State"])["Restarting"] and now)
+    say("between two runs", state["Running"])
+    say("killed then", ask("POST", f"/containers/{loop}/kill").status_code)
+    until(lambda: not shown(loop)["State"]["Running"])
+    say("for good", shown(loop)["State"]["Status"])
+
+
+def events():
+    stream = api.events(decode=True, filters={"type": "container", "label": "day=requests"})
+    api.remove_container(started(Labels={"day": "requests"}), force=True)
+    for event in stream:
+        attributes = event["Actor"]["Attributes"]
+        say(
+            event["Action"],
+            attributes.get("exitCode"),
+            attributes.get("signal"),
+            "execDuration" in attributes,
+        )
+        if event["Action"] == "destroy":
+            break
+    stream.close()
+
+
+def networks():
+    id = api.create_network("side")["Id"]
+    ends = {"EndpointsConfig": {"side": {"Aliases": ["other"]}}}
+    one = started(name="near", host={"NetworkMode": "side"}, NetworkingConfig=ends)
+    for version in ("1.44", "1.45"):
+        place = of(shown(one, version)["NetworkSettings"]["Networks"]["side"], "Aliases DNSNames")
+        say(version, json.loads(json.dumps(place).replace(one[:12], "ID")))
+    say(
+        "by its id", output(f"ping -c1 -W5 {one[:12]} >/dev/null && echo found", host={"NetworkMode": "side"})
+    )
+    say("by an expression", [each["Name"] for each in api.networks(names=["^s[a-i]+e$"])])
+    say("with a slash", ask("GET", "/networks/").status_code)
+    hosts = started(host={"NetworkMode": "host"})
+    say("on the host's", hosts in api.inspect_network("host")["Containers"])
+    told("sharing network namespace", ask("POST", f"/networks/{id}/connect", {"Container": hosts}))
+    told(
+        "cannot connect container to host network", ask("POST", "/networks/host/connect", {"Container": one})
+    )
+    wrong = {"Container": started(), "EndpointConfig": {"IPAMConfig": {"IPv4Address": "x"}}}
+    told("invalid IPv4 address: x", ask("POST", "/networks/side/connect", wrong))
+    told("predefined default network", ask("POST", "/networks/create", {"Name": "default"}))
+    told('one instance of "host"', ask("POST", "/networks/create", {"Name": "x", "Driver": "host"}))
+
+
+def images():
+    text = "FROM busybox\nENV DAY=requests\nRUN touch /one\nRUN touch /two\n"
+    first = built(text, tag="steps")
+    steps = [each["Id"] for each in api.history("steps")]
+    say("steps have ids", steps[3] == api.inspect_image("busybox")["Id"], api.history("steps")[3]["Tags"])
+    say("its parent", api.inspect_image(first)["Parent"] == api.images("steps")[0]["ParentId"] == steps[1])
+    holder = made(Image="steps")
+    told("conflict: unable to remove repository reference", ask("DELETE", "/images/steps"))
+    api.start(holder)
+    told("image is being used by running container", ask("DELETE", f"/images/{first}", force=1))
+    api.remove_container(holder, force=True)
+    api.tag("steps", "second")
+    told("referenced in multiple repositories", ask("DELETE", f"/images/{first}"))
+    api.remove_image("second")
+    api.remove_image("steps", noprune=True)
+    say("parents stay", ask("GET", f"/images/{steps[1]}/json").status_code)
+    built(text, tag="steps")
+    say("parents go", {"Deleted": steps[1]} in api.remove_image("steps"))
+    built("FROM busybox\nLABEL day=requests\n", tag="unused")
+    pruned = api.prune_images({"dangling": False, "label": "day=requests"})["ImagesDeleted"]
+    say("pruned", [each for each in pruned if "Untagged" in each])
+    told("invalid filter 'dangling", ask("POST", "/images/prune", filters='{"dangling":["x"]}'))
+    told("ambiguous tag", ask("POST", "/images/busybox/tag", repo="sha256", tag="x"))
+    told("RUN is not a valid change command", ask("POST", "/commit", container=made(), changes="RUN true"))
+    for words, files, query in (
+        (
+            "dockerfile parse error on line 2: unknown instruction: X",
+            {"Dockerfile": b"FROM busybox\nX y"},
+            {},
+        ),
+        ("cannot be empty", {"Dockerfile": b""}, {}),
+        ('target stage "x" could not be found', {"Dockerfile": b"FROM busybox"}, {"target": "x"}),
+        ("unknown operating system", {"Dockerfile": b"FROM busybox"}, {"platform": "x"}),
+    ):
+        told(words, ask("POST", "/build", data=archive(files), **query))
+    told("Cannot locate specified Dockerfile", ask("POST", "/build", data=archive({"a": b""})), status=False)
+    say("cancelled", ask("POST", "/build/cancel", id="x").status_code)
+
+
+def platforms():
+    files, far = archive({"a": b"b"}), "127.0.0.1:1/far"
+    ask("POST", "/images/create", data=files, fromSrc="-", repo=far, platform="linux/arm/v7")
+    say("imported", of(api.inspect_image(far), "Os Architecture Variant"))
+    told("unknown operating system", ask("POST", "/images/create", data=files, fromSrc="-", platform="x"))
+    told("unknown operating system", ask("POST", "/images/create", fromImage=far, tag="1", platform="x"))
+    told(
+        "does not match the specified platform",
+        ask("POST", f"/images/{far}/push", tag="latest", platform=OTHER),
+    )
+    saved = b"".join(api.get_image(far))
+    api.remove_image(far)
+    for platform in (OTHER, json.dumps({"os": "linux", "architecture": "arm", "variant": "v7"})):
+        ask("POST", "/images/load", data=saved, platform=platform)
+        say("loaded", len(api.images(far)))
+    api.remove_image(far)
+
+
+if __name__ == "__main__":
+    for part in (mistakes, settings, mounts, limits, events, networks, images, platforms):
+        print(f"\n## {part.__name__}")
+        part()
+        for container in api.containers(all=True):
+            api.remove_container(container, force=True, v=True)
+    api.remove_network("side")
+    api.remove_volume("named")
