@@ -250,14 +250,11 @@ class Supervisor:
             self.container = "present"
             ports = await self._network.publish(self._launch.task)
             pid = await self._runtime.create(self._others_joined())
-            if not self.task.spec.container.attach_first:
-                # Within the same turn: at the end of the queue it would wait for all the others to be made.
-                await self._runtime.start(self.id)
-        if self.task.spec.container.attach_first:
+            # Within the same turn: at the end of the queue it would wait for all the others to be made.
+            started_at = None if self.task.spec.container.attach_first else await self._let_run()
+        if started_at is None:
             await self._attached()
-            await self._runtime.start(self.id)
-        self.container = "started"
-        now = self._clock.now()
+            started_at = await self._let_run()
         done = (
             self._health_policy() is None
             and not self.task.spec.container.post_start
@@ -269,10 +266,17 @@ class Supervisor:
             container_id=self.id,
             pid=pid,
             ports=tuple(ports),
-            started_at=now,
-            running_since=now if done else 0.0,
+            started_at=started_at,
+            running_since=started_at if done else 0.0,
             health="" if self._health_policy() is None else "starting",
         )
+
+    async def _let_run(self) -> float:
+        """Start the container's process; the time just before, since which clients ask for its log."""
+        before = self._clock.now()
+        await self._runtime.start(self.id)
+        self.container = "started"
+        return before
 
     def _readiness(self) -> opening.ReadinessProbe | None:
         return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
@@ -365,18 +369,16 @@ class Supervisor:
             self.container = "present"
             await self._runtime.delete(self.id)
             pid = await self._runtime.create(self._others_joined())
-            await self._runtime.start(self.id)
-            self.container = "started"
+            started_at = await self._let_run()
             if error := await self._post_start():
                 raise Invalid(error)
-            now = self._clock.now()
             health = "" if self._health_policy() is None else "starting"
             self._set(
                 TaskState.RUNNING,
                 message="restarted",
                 pid=pid,
-                started_at=now,
-                running_since=now,
+                started_at=started_at,
+                running_since=self._clock.now(),
                 health=health,
             )
             asked.set_result(None)

@@ -693,6 +693,22 @@ async def test_a_restart_stays_in_its_container(bench: Bench) -> None:
             await worker.restart("t1")
 
 
+async def test_a_container_says_nothing_before_the_time_of_its_start(bench: Bench, monkeypatch) -> None:
+    """Testcontainers reads the log since `StartedAt`."""
+    start, first_words = FakeRuntime.start, []
+
+    async def slowly(runtime: FakeRuntime, task_id: str) -> None:
+        await start(runtime, task_id)
+        first_words.append(SystemClock().now())
+
+    monkeypatch.setattr(FakeRuntime, "start", slowly)
+    async with bench.agent() as worker:
+        await worker.apply(full(task()))
+        first = await bench.reaches("t1", S.RUNNING)
+        await worker.restart("t1", Stopping(grace=0.01))
+        assert first.started_at <= first_words[0] < bench.last("t1").started_at <= first_words[1]
+
+
 async def test_a_container_made_by_hand_follows_its_networks(bench: Bench) -> None:
     one, two = (NetworkAttachment(network_id=each) for each in ("one", "two"))
     made = replace(task(), layer="c1", networks=(one,))
