@@ -151,10 +151,11 @@ def _unescape(field: str) -> str:
     return field.encode().decode("unicode_escape").encode("latin-1").decode("utf-8", "surrogateescape")
 
 
-def mount_points(pid: int | None = None) -> list[str]:
+def mount_points(pid: int | None = None) -> Generator[str]:
     """Where something is mounted for a process (None: this one), in the order in which that was done."""
-    lines = Path(f"/proc/{pid or 'self'}/mountinfo").read_text("utf-8", "surrogateescape").splitlines()
-    return [_unescape(line.split(" ")[4]) for line in lines]
+    with open(f"/proc/{pid or 'self'}/mountinfo", "rb") as lines:
+        for line in lines:
+            yield _unescape(line.split(b" ")[4].decode("utf-8", "surrogateescape"))
 
 
 def mounts_below(path: Path) -> list[str]:
