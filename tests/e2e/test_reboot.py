@@ -47,7 +47,9 @@ def crash(cluster: Cluster) -> None:
         subprocess.run(["umount", "-l", mount], check=True)
     shutil.rmtree(cluster.run)
     for link in Path("/sys/class/net").glob(f"{cluster.options.link_prefix}*"):
-        subprocess.run(["ip", "link", "delete", link.name], check=True)
+        # The kernel may be faster: a veth goes with the namespace of its other end.
+        subprocess.run(["ip", "link", "delete", link.name], check=False)
+        until(lambda link=link: not link.exists(), f"{link.name} is gone")
     subprocess.run(["nft", "delete", "table", "ip", f"pyswarm_{cluster.options.link_prefix}"], check=True)
 
 
