@@ -26,7 +26,7 @@ _PLACES: Sequence[tuple[str, tuple[str, ...]]] = (
     ("secrets", ("secrets",)),
     ("configs", ("configs",)),
     ("healthcheck", ("healthcheck",)),
-    ("stop_grace_period", ("stop_grace_period",)),
+    *((name, (name,)) for name in ("stop_grace_period", "stop_signal", "cap_add", "cap_drop")),
     ("update_config", ("deploy", "update_config")),
     ("rollback_config", ("deploy", "rollback_config")),
     ("mode", ("deploy",)),

@@ -9,14 +9,16 @@ from __future__ import annotations
 import ipaddress
 import posixpath
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
 from pyswarm import lan_networks, templating
+from pyswarm.capabilities import canonical
 from pyswarm.constraints import parse_all
 from pyswarm.errors import Invalid
 from pyswarm.log_drivers import problem as log_problem
 from pyswarm.schedules import parse as parse_schedule
+from pyswarm.signals import signal_number
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
     KEEP,
@@ -285,6 +287,15 @@ def _container(container: ContainerSpec) -> Problems:
     ):
         if value and value not in allowed and not (name != "userns_mode" and value.startswith(JOINING)):
             yield f"{name}: {value!r} is none of {', '.join(allowed)}"
+    named: list[tuple[Callable[[str, str], object], str, str]] = []
+    if container.stop_signal:
+        named.append((signal_number, "stop_signal", container.stop_signal))
+    named += [(canonical, key, name) for key in ("cap_add", "cap_drop") for name in getattr(container, key)]
+    for read, where, name in named:
+        try:
+            read(name, where)
+        except Invalid as error:
+            yield str(error)
     if container.storage_opt:
         yield "storage_opt: the writable layer has no size limit"
     for limit in container.ulimits:

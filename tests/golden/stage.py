@@ -171,7 +171,7 @@ class Stage:
         if task.status.state < TaskState.ASSIGNED:
             return None
         if task.desired_state >= TaskState.SHUTDOWN:
-            return None if task.spec.container.stop_signal == "IGNORE" else TaskState.SHUTDOWN
+            return None if task.spec.container.stop_signal == "SIGWINCH" else TaskState.SHUTDOWN
         image = task.spec.container.image.partition(":")[0]
         if state < TaskState.READY:
             return TaskState.REJECTED if image == "missing" else TaskState.READY

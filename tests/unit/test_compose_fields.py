@@ -68,6 +68,8 @@ EXAMPLES: dict[str, Any] = {
     "ports.*.host_ip": "10.0.0.7",
     "ports.*.target": 80,
     "pull_policy": "always",
+    **{name: ["NET_RAW"] for name in ("cap_add", "cap_drop")},
+    "stop_signal": "SIGINT",
     "tmpfs": ["/t"],
     "ulimits": {"nofile": 7},
     "userns_mode": "host",
