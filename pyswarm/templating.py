@@ -8,12 +8,15 @@ from dataclasses import replace
 from functools import partial
 
 from pyswarm.errors import Invalid
-from pyswarm.gotemplate import Struct, Template
+from pyswarm.gotemplate import Struct
+from pyswarm.gotemplate.executor import Allowance, Template
 from pyswarm.labels import PROJECT_LABEL
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.specs import ContainerSpec, FileReference, Mount, Platform, ServiceSpec
 
 Functions = Mapping[str, Callable[..., str]]
+Expand = Callable[[str, str], str]
+"""Where a text stands, and the text -> what it says."""
 
 
 def task_context(task: Task, node: Node) -> Struct:
@@ -38,13 +41,19 @@ def task_context(task: Task, node: Node) -> Struct:
     )
 
 
-def _expand(where: str, text: str, context: Struct, functions: Functions | None = None) -> str:
-    if "{{" not in text:
-        return text
-    try:
-        return Template(text, functions=functions).execute(context)
-    except Invalid as error:
-        raise Invalid(f"{where}: {error}") from error
+def _expander(task: Task, node: Node, functions: Functions | None = None) -> Expand:
+    """Carries out templates of a task, within one limit for all of them."""
+    context, allowance = task_context(task, node), Allowance()
+
+    def expand(where: str, text: str) -> str:
+        if "{{" not in text:
+            return text
+        try:
+            return Template(text, functions=functions).execute(context, allowance)
+        except Invalid as error:
+            raise Invalid(f"{where}: {error}") from error
+
+    return expand
 
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
@@ -59,18 +68,18 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
         spec = replace(spec, mounts=tuple(own))
     if task.layer or not any("{{" in text for text in _templates(spec)):
         return spec
-    context = task_context(task, node)
+    expand = _expander(task, node)
 
     def variable(number: int, text: str) -> str:
         if PROJECT_LABEL in spec.labels and not re.search(r"[\s({$]\.(Service|Node|Task)\b", text):
             return text
-        return _expand(f"env[{number}]", text, context)
+        return expand(f"env[{number}]", text)
 
     return replace(
         spec,
-        hostname=_expand("hostname", spec.hostname, context),
+        hostname=expand("hostname", spec.hostname),
         env=tuple(variable(n, text) for n, text in enumerate(spec.env)),
-        mounts=tuple(_expand_mount(n, mount, context) for n, mount in enumerate(spec.mounts)),
+        mounts=tuple(_expand_mount(n, mount, expand) for n, mount in enumerate(spec.mounts)),
     )
 
 
@@ -102,15 +111,15 @@ def _templates(spec: ContainerSpec) -> Sequence[str]:
     return texts
 
 
-def _expand_mount(number: int, mount: Mount, context: Struct) -> Mount:
+def _expand_mount(number: int, mount: Mount, expand: Expand) -> Mount:
     def all_of(entries: Mapping[str, str]) -> Mapping[str, str]:
-        return {key: _expand(f"mounts[{number}]", value, context) for key, value in entries.items()}
+        return {key: expand(f"mounts[{number}]", value) for key, value in entries.items()}
 
     driver = mount.volume_driver
     return replace(
         mount,
-        source=_expand(f"mounts[{number}].source", mount.source, context),
-        target=_expand(f"mounts[{number}].target", mount.target, context),
+        source=expand(f"mounts[{number}].source", mount.source),
+        target=expand(f"mounts[{number}].target", mount.target),
         volume_labels=all_of(mount.volume_labels),
         volume_driver=replace(driver, options=all_of(driver.options)) if driver else None,
     )
@@ -138,7 +147,7 @@ def render_payload(
         "config": _look_up("config", spec.configs, configs),
     }
     try:
-        return _expand(where, item.spec.data.decode(), task_context(task, node), functions).encode()
+        return _expander(task, node, functions)(where, item.spec.data.decode()).encode()
     except UnicodeDecodeError as error:
         raise Invalid(f"{where}: a template must be UTF-8 text") from error
 

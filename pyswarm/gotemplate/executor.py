@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NoReturn
 
-from pyswarm.gotemplate.functions import FUNCTIONS, STANDARD, CallError
+from pyswarm.gotemplate.functions import FUNCTIONS, LONGEST, STANDARD, CallError
 from pyswarm.gotemplate.parser import Parser
 from pyswarm.gotemplate.tree import (
     Action,
@@ -49,6 +49,27 @@ Scope = list[tuple[str, Value]]
 """Variables and their values, the innermost last."""
 
 
+STEPS = 200_000
+_TOO_DEEP = "template: nested too deeply"
+
+
+class Allowance:
+    """The work that is left to templates which a daemon carries out for somebody else."""
+
+    def __init__(self) -> None:
+        self._steps = STEPS
+        self._characters = LONGEST
+
+    def spend(self, values: Sequence[Value]) -> None:
+        """One step, which reads or writes these. Raises TemplateError."""
+        self._steps -= 1
+        self._characters -= sum(len(each) for each in values if isinstance(each, (str, list)))
+        if self._steps < 0:
+            raise TemplateError(f"template: takes more than {STEPS:,} steps")
+        if self._characters < 0:
+            raise TemplateError(f"template: handles more than {LONGEST:,} characters")
+
+
 class Template:
     """A parsed template; parse once, execute per row."""
 
@@ -64,12 +85,18 @@ class Template:
         self.strict = strict
         self.functions = FUNCTIONS if functions is None else {**FUNCTIONS, **functions}
         parser = Parser(source, frozenset((*self.functions, *STANDARD, "and", "or")))
-        self.root = parser.parse()
+        try:
+            self.root = parser.parse()
+        except RecursionError:
+            raise TemplateError(_TOO_DEEP) from None
         self.templates = parser.templates
 
-    def execute(self, data: Value) -> str:
+    def execute(self, data: Value, allowance: Allowance | None = None) -> str:
         """The text for `data`. Raises TemplateError."""
-        return _Executor(self).run(data)
+        try:
+            return _Executor(self, allowance).run(data)
+        except RecursionError:
+            raise TemplateError(_TOO_DEEP) from None
 
 
 def render(source: str, data: Value, *, strict: bool = False) -> str:
@@ -78,14 +105,23 @@ def render(source: str, data: Value, *, strict: bool = False) -> str:
 
 
 class _Executor:
-    def __init__(self, template: Template) -> None:
+    def __init__(self, template: Template, allowance: Allowance | None) -> None:
         self.template = template
+        self.allowance = allowance
         self.out: list[str] = []
         self.depth = 0
 
     def run(self, data: Value) -> str:
         self._walk_all(self.template.root, data, [("$", data)])
         return "".join(self.out)
+
+    def _step(self, *values: Value) -> None:
+        if self.allowance is not None:
+            self.allowance.spend(values)
+
+    def _write(self, text: str) -> None:
+        self._step(text)
+        self.out.append(text)
 
     def _fail(self, node: Node, message: str) -> NoReturn:
         before = self.template.source[: node.pos]
@@ -96,16 +132,17 @@ class _Executor:
     # --------------------------------------------------------------------------------------- statements
 
     def _walk_all(self, nodes: Sequence[Node], dot: Value, scope: Scope) -> None:
+        self._step()
         for node in nodes:
             self._walk(node, dot, scope)
 
     def _walk(self, node: Node, dot: Value, scope: Scope) -> None:
         if isinstance(node, Text):
-            self.out.append(node.text)
+            self._write(node.text)
         elif isinstance(node, Action):
             value = self._pipe(node.pipe, dot, scope)
             if not node.pipe.declared:
-                self.out.append(printed(value))
+                self._write(printed(value))
         elif isinstance(node, Branch):
             mark = len(scope)
             (self._range if node.kind == "range" else self._if_with)(node, dot, scope)
@@ -176,6 +213,7 @@ class _Executor:
         return value
 
     def _command(self, command: Command, final: Value, dot: Value, scope: Scope) -> Value:
+        self._step()
         first, rest = command.args[0], command.args[1:]
         if isinstance(first, Function):
             return self._function(command, first, rest, final, dot, scope)
@@ -262,13 +300,15 @@ class _Executor:
         given = [self._argument(arg, dot, scope) for arg in args]
         if final is not _NOTHING:
             given.append(final)
+        self._step(*given)
         try:
-            call = self.template.functions.get(name) or STANDARD[name]
-            return call(*given)
+            result = (self.template.functions.get(name) or STANDARD[name])(*given)
         except (CallError, ValueError, OverflowError) as error:
             self._fail(node, f"error calling {name}: {error}")
         except TypeError:
             self._fail(function, f"wrong number or type of args for {name}: got {len(given)}")
+        self._step(result)
+        return result
 
     def _shortcut(
         self, node: Node, conjunction: bool, args: list[Node], final: Value, dot: Value, scope: Scope

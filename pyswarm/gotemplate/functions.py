@@ -14,6 +14,15 @@ class CallError(Exception):
     """A function refused its arguments; the executor adds which and where."""
 
 
+LONGEST = 8_000_000
+"""Characters that a call may make of few."""
+
+
+def _room(characters: int) -> None:
+    if characters > LONGEST:
+        raise CallError(f"the result would have more than {LONGEST:,} characters")
+
+
 def _index(item: Value, *indexes: Value) -> Value:
     for index in indexes:
         if item is None or item is NO_VALUE:
@@ -109,6 +118,7 @@ def _printf(pattern: Value, *values: Value) -> str:
     if not isinstance(pattern, str):
         raise TypeError
     rest = list(values)
+    _room(sum(int(number) for verb in _VERB.findall(pattern) for number in verb[1:3] if number.isdecimal()))
 
     def replace(match: re.Match[str]) -> str:
         flags, width, precision, verb = match.groups()
@@ -241,13 +251,15 @@ def _text(value: Value) -> str:
 
 
 def _pad(source: str, before: int, after: int) -> str:
+    _room(max(before, 0) + max(after, 0))
     return " " * before + source + " " * after if _text(source) else source
 
 
 def _join(values: Value, separator: str) -> str:
     if not isinstance(values, (list, tuple)):
         raise TypeError
-    return _text(separator).join(printed(value) for value in values)
+    _room(len(values) * len(_text(separator)))
+    return separator.join(printed(value) for value in values)
 
 
 def _split(text: str, separator: str) -> list[str]:

@@ -119,3 +119,32 @@ def test_a_projects_variables_may_be_templates_for_its_own_programs():
     own = "NOTIFY={{range .}}{{.Message}}{{end}}"
     one = task(env=(own, "SLOT={{ .Task.Slot }}"), labels={"com.docker.compose.project": "p"})
     assert expand_container(one, NODE).env == (own, "SLOT=2")
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("{{range 3000000}}{{end}}", "more than 200,000 steps"),
+        ('{{$x := "x"}}{{range 25}}{{$x = print $x $x}}{{end}}', "more than 8,000,000 characters"),
+        ('{{$x := pad "x" 99999 0}}{{range 99}}{{$x}}{{end}}', "more than 8,000,000 characters"),
+        ('{{pad "x" 99999999999999 0}}', "error calling pad: .* more than 8,000,000"),
+        ('{{printf "%99999999999999d" 1}}', "error calling printf: .* more than 8,000,000"),
+        ('{{$x := pad "x" 9999 0}}{{join (split $x "") $x}}', "error calling join: .* more than 8,000,000"),
+        ("{{" + "(" * 2000 + "1" + ")" * 2000 + "}}", "nested too deeply"),
+        (
+            '{{define "a"}}' + "{{if 1}}" * 20 + '{{template "a"}}' + "{{end}}" * 21 + '{{template "a"}}',
+            "too deeply",
+        ),
+    ],
+    ids=range(8),
+)
+def test_a_template_that_would_hold_up_a_manager_or_a_node_is_refused(text: str, said: str) -> None:
+    with pytest.raises(Invalid, match=rf"env\[0\]: .*{said}"):
+        expand_container(task(env=(f"A={text}",)), NODE)
+
+
+def test_the_templates_of_a_task_share_their_limit() -> None:
+    variable = "A={{range 150000}}{{end}}"
+    assert expand_container(task(env=(variable,)), NODE).env == ("A=",)
+    with pytest.raises(Invalid, match=r"env\[1\]: .*steps"):
+        expand_container(task(env=(variable, variable)), NODE)
