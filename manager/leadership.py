@@ -40,6 +40,7 @@ from manager.volumes.copy import Locks
 from manager.volumes.keeper import VolumeKeeper
 from manager.volumes.mover import VolumeMover
 from pyswarm.clock import Clock, IdSource
+from pyswarm.errors import Unavailable
 from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
 from pyswarm.spans import timed
 
@@ -178,7 +179,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             log.info("this manager leads")
             await leadership.lost()
             raise Deposed("the lease on the lead ran out")
-    except* Deposed as group:
+    except* Unavailable as group:  # Deposed, or a store that has not answered a write
         log.warning("this manager leads no more: %s", group.exceptions[0])
     except* Resign:
         log.info("this manager gives up the lead: its node is not to be a manager any more")

@@ -11,6 +11,7 @@ import contextlib
 import logging
 import math
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
 from manager.orchestrator.copies import copy_on
@@ -42,7 +43,8 @@ class VolumeMover(VolumeWork):
     async def run(self) -> None:
         """Find what is to be copied, at once and whenever a volume changes."""
         self._controller.observe(self._observe)
-        async with asyncio.TaskGroup() as group:
+        async with AsyncExitStack() as stack, asyncio.TaskGroup() as group:
+            stack.push_async_callback(self._clearing.end)
             while True:
                 self._news.clear()
                 for volume in await self._controller.read(to_copy):
