@@ -41,7 +41,8 @@ def _complete(task: Task | None) -> bool:
 
 
 def _done(service: Service, tasks: Iterable[Task]) -> int:
-    """The slots whose last task has ended well and gets no successor."""
+    """The slots that were to run until they end well, and have. One that is always to run is missed, also when it has
+    used up its restarts."""
     if service.spec.task.restart.condition == "any":
         return 0
     slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)

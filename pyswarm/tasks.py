@@ -50,10 +50,15 @@ def by_slot(tasks: Iterable[Task]) -> list[list[Task]]:
     return list(slots.values())
 
 
+def iteration_of(service: Service) -> int:
+    """The number of a job's latest run."""
+    return service.job_status.iteration if service.job_status is not None else 0
+
+
 def of_service(service: Service, tasks: Iterable[Task]) -> list[Task]:
     """Those that count for the service now: of a job, the ones of its latest run."""
     mine = [task for task in tasks if task.service_id == service.id]
-    iteration = service.job_status.iteration if service.job_status is not None else 0
+    iteration = iteration_of(service)
     return [task for task in mine if (task.job_iteration or 0) == iteration] if is_job(service) else mine
 
 

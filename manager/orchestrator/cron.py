@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from manager.orchestrator.jobs_state import busy, iteration_of
+from manager.orchestrator.jobs_state import busy
 from manager.state import Changed, Key, Plan, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import JobStatus, Service, Task
 from pyswarm.schedules import parse
 from pyswarm.specs import CronSchedule
-from pyswarm.tasks import is_job
+from pyswarm.tasks import is_job, iteration_of
 
 
 class CronOrchestrator:

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from manager.orchestrator.global_ import lacking
-from manager.orchestrator.jobs_state import busy, due, iteration_of
+from manager.orchestrator.jobs_state import busy, due
 from manager.orchestrator.slots import (
     ServiceContext,
     Slot,
@@ -26,7 +26,7 @@ from manager.orchestrator.slots import (
 from pyswarm.constraints import keeps_tasks, takes_new_tasks
 from pyswarm.objects import JobStatus, Node, Task, TaskState
 from pyswarm.restarts import should_restart
-from pyswarm.tasks import is_global
+from pyswarm.tasks import is_global, iteration_of
 
 
 def reconcile(context: ServiceContext) -> None:

@@ -7,11 +7,7 @@ from collections.abc import Iterable
 from manager.state import View
 from pyswarm.constraints import takes_new_tasks
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.tasks import is_global, live
-
-
-def iteration_of(service: Service) -> int:
-    return service.job_status.iteration if service.job_status is not None else 0
+from pyswarm.tasks import is_global, iteration_of, live
 
 
 def due(service: Service) -> bool:

@@ -13,7 +13,6 @@ from functools import cached_property
 from typing import Literal
 
 from manager.orchestrator.depends import unmet
-from manager.orchestrator.jobs_state import iteration_of
 from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.homes import one_at_a_time
 from manager.state import Key, Plan, View
@@ -25,6 +24,7 @@ from pyswarm.tasks import (
     age_order,
     holds_resources,
     is_job,
+    iteration_of,
     live,
     ran_for,
     running,
