@@ -12,6 +12,7 @@ from aiohttp import web
 from engine_api import platforms
 from engine_api.call import Call, Route, answer
 from engine_api.containers import asked, free_ports, host_config, naming, refusals, view
+from engine_api.containers.life import discard_if_over
 from engine_api.containers.look import find, no_image
 from engine_api.containers.view import Container
 from engine_api.deeds import tell
@@ -19,7 +20,7 @@ from engine_api.structs.fields import Json, as_object, as_text
 from pyswarm import nodes
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
-from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.labels import ANONYMOUS
 from pyswarm.names import random_name
 from pyswarm.node_commands import InspectImage, MakeVolume
@@ -52,11 +53,21 @@ async def create(call: Call) -> web.Response:
         shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
         spec = replace(spec, asked=asked.leftover(body, shown))
         async with naming.taking(call.client, name):
-            made = await call.client.create(spec, resolve_image="never")
+            id = await _recorded(call.client, spec)
     except NotFound as error:
         raise Invalid(str(error)) from None  # at a 404 docker's client pulls the image, whatever is missing
     await _make_volumes(call, spec)
-    return answer({"Id": made.id, "Warnings": refusals.warnings(host)}, 201)
+    return answer({"Id": id, "Warnings": refusals.warnings(host)}, 201)
+
+
+async def _recorded(client: Client, spec: ServiceSpec) -> str:
+    """The id of the new container. One that only lingers gives way to it. Raises Conflict."""
+    try:
+        return (await client.create(spec, resolve_image="never")).id
+    except Conflict:
+        with suppress(NotFound):
+            await discard_if_over(client, await find(client, spec.name))
+        return (await client.create(spec, resolve_image="never")).id
 
 
 async def _make_volumes(call: Call, spec: ServiceSpec) -> None:

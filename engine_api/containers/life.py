@@ -143,7 +143,17 @@ async def stop(call: Call) -> web.Response:
     if not container.running:
         return done(304)
     await _stop(call.client, container, _grace(call), _how(call))
+    await discard_if_over(call.client, container)
     return done(204)
+
+
+async def discard_if_over(client: Client, container: Container) -> None:
+    """Remove a container that is to go at its end, if it has ended. Else it lingers, for clients that ask for its logs
+    and its exit code a moment late."""
+    if container.service is not None and container.auto_remove:
+        now = await refreshed(client, container.service)
+        if now.state == "exited":
+            await discard(client, now, container.service, volumes=True)
 
 
 def _how(call: Call) -> str:
@@ -205,6 +215,7 @@ async def kill(call: Call) -> web.Response:
             # docker does not restart what was killed by hand
             await change(call.client, container.service, _stopped)
         await until_first(ended, timeout=PATIENCE)
+    await discard_if_over(call.client, container)
     return done(204)
 
 
