@@ -40,6 +40,11 @@ class Containers:
         """Freeze the processes, or let them go on. Raises NotFound, Conflict."""
         await self._worker.pause(task, paused)
 
+    def resize(self, task: str, rows: int, cols: int) -> None:
+        """Give the container's terminal a size. Raises NotFound."""
+        if self._worker.started(task).task.spec.container.tty:
+            self._runtime.resize(task, rows, cols)
+
     async def update(self, asked: Target) -> None:
         """Have a container made by hand keep to the limits of its spec from now on. Raises Invalid."""
         if asked.container is None:

@@ -710,6 +710,15 @@ class Pause(TaskRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Resize(TaskRequest[Nothing]):
+    """The container's own terminal, if it has one."""
+
+    verb = "task.resize"
+    rows: int
+    cols: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Stats(TaskRequest[Struct]):
     """The fields of `pyswarm.objects.ContainerStats`."""
 

@@ -229,6 +229,8 @@ class ContainerSpec(Message):
     is missed; the task fails when nobody does within a minute."""
     stdin_once: bool | None = None
     """End the process's input when a client that was attached to it leaves; None does for the one of `attach_first`."""
+    console_size: tuple[int, ...] = ()
+    """Rows and columns that its terminal begins with; 24 and 80 unless both are said."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,10 +14,12 @@ from engine_api.containers.view import Container
 from engine_api.containers.watch import changes, follows
 from engine_api.deeds import in_container
 from engine_api.streams import Connection, Socket
+from pyswarm import nodes
 from pyswarm.api import ExecStart, LogsRequest
 from pyswarm.client import Client
 from pyswarm.detaching import DETACH_KEYS, Keys
-from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.node_commands import Resize
 from pyswarm.objects import Task, TaskState, terminal
 from pyswarm.session import Person, Session
 
@@ -156,8 +158,10 @@ async def _coming(client: Client, container: Container) -> Task | None:
 
 async def resize(call: Call) -> web.Response:
     container, size = await find(call.client, call.part("id")), call.size()
-    if not call.request.app[KEY].at(container.id):
-        live(container)  # of one that a client waits for, the size is remembered
+    if not call.request.app[KEY].at(container.id):  # of one that a client waits for, the size is remembered
+        asked = Resize(task=live(container).id, rows=size[0], cols=size[1])
+        with suppress(Invalid, NotFound):  # its agent is older, or it has ended since
+            await nodes.ask(call.client, asked, node=container.node)
     for session in call.request.app[KEY].at(container.id):
         await session.resize(*size)
     in_container(call, container, "resize", height=call.text("h"), width=call.text("w"))

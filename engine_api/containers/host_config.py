@@ -436,7 +436,6 @@ def endpoint(network: str, value: object) -> NetworkAttachmentSpec:
 
 _UNSAID: Mapping[str, Any] = {
     "VolumeDriver": "",
-    "ConsoleSize": [0, 0],
     "Cgroup": "",
     "PublishAllPorts": False,
     "DeviceRequests": None,
@@ -481,6 +480,7 @@ def host_config(
         "AutoRemove": auto_remove,
         "Mounts": [mount_json(each) for each in container.mounts if not _is_bind(each)],
         **{name: None if value == [] else value for name, value in written(container, _CONTAINER).items()},
+        "ConsoleSize": list(container.console_size or (0, 0)),
         "IpcMode": container.ipc_mode or "private",
         "ShmSize": container.shm_size or 64 << 20,
         "ExtraHosts": [f"{line.partition(' ')[2]}:{line.partition(' ')[0]}" for line in container.hosts]

@@ -94,6 +94,7 @@ HOST_SETTINGS = (
     ("annotations", "Annotations"),
     ("cgroup_mode", "CgroupnsMode"),
     ("cgroup_parent", "CgroupParent"),
+    ("console_size", "ConsoleSize"),
     ("device_cgroup_rules", "DeviceCgroupRules"),
     ("group_add", "GroupAdd"),
     ("ipc_mode", "IpcMode"),

@@ -24,6 +24,7 @@ HARMLESS = frozenset(
             "open_stdin",
             "attach_first",
             "stdin_once",
+            "console_size",
             "read_only",
             "no_new_privileges",
             "cap_drop",

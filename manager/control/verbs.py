@@ -103,7 +103,9 @@ RULES: Mapping[str, Rule] = {
     "volume.prune": _everywhere("operator"),
     **dict.fromkeys(("task.stats", "task.health"), _task("viewer")),
     "task.top": _top,
-    **dict.fromkeys(("task.kill", "task.restart", "task.pause", "task.stopping"), _task("operator")),
+    **dict.fromkeys(
+        ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"), _task("operator")
+    ),
     **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes"), _inside),
 }
 

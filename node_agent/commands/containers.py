@@ -41,6 +41,7 @@ class ContainerCommands:
             **on(ask.Restart, self._restart),
             **on(ask.StopLike, self._stop_like),
             **on(ask.Pause, self._pause),
+            **on(ask.Resize, self._resize),
             **on(ask.Stats, self._stats),
             **on(ask.Health, self._health),
             **on(ask.Sizes, self._sizes),
@@ -73,6 +74,10 @@ class ContainerCommands:
 
     async def _pause(self, asked: ask.Pause, exchange: Exchange) -> ask.Nothing:
         await self._containers.pause(asked.task, asked.paused)
+        return {}
+
+    async def _resize(self, asked: ask.Resize, exchange: Exchange) -> ask.Nothing:
+        self._containers.resize(asked.task, asked.rows, asked.cols)
         return {}
 
     async def _stats(self, asked: ask.Stats, exchange: Exchange) -> ask.Struct:

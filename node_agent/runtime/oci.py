@@ -420,6 +420,10 @@ class Conmon:
         container.attached.set()
         return self._joined(task_id, joined, inputs)
 
+    def resize(self, task_id: str, rows: int, cols: int) -> None:
+        """Of a container that has a terminal; NotFound when it does not run."""
+        attach.resize(self._need_running(task_id).bundle, rows, cols)
+
     async def _joined(
         self, task_id: str, joined: attach.Attachment, inputs: AsyncIterator[ExecInput]
     ) -> AsyncIterator[ExecEvent]:
