@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import struct
 
+from engine_api import versions
+
 MULTIPLEXED = "application/vnd.docker.multiplexed-stream"
 """The type of an answer of such frames."""
 RAW = "application/vnd.docker.raw-stream"
@@ -12,6 +14,11 @@ HEAD = struct.Struct(">BxxxI")
 """Number of the stream, and bytes that follow."""
 _STREAMS = {"stdin": 0, "stdout": 1, "stderr": 2, "error": 3}
 OUTPUTS = {name.encode(): _STREAMS[name] for name in ("stdout", "stderr")}
+
+
+def media_type(path: str, *, terminal: bool) -> str:
+    """Of the answer to a request: before version 1.42 of the API, frames had none of their own."""
+    return RAW if terminal or versions.asked(path) < (1, 42) else MULTIPLEXED
 
 
 def framed(stream: str, data: bytes) -> bytes:

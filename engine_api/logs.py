@@ -10,7 +10,7 @@ from aiohttp import web
 
 from engine_api import lasting
 from engine_api.call import Call, begun
-from engine_api.frames import HEAD, MULTIPLEXED, OUTPUTS, RAW, framed
+from engine_api.frames import HEAD, OUTPUTS, framed, media_type
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import LONGEST_LINE
 from pyswarm.clock import rfc3339_nanos
@@ -49,7 +49,7 @@ async def stream(
     clients that do not wait for more. What could not be read is told at the end, as clients stop there. With
     `runs` its tasks are those of one container, so that a line ends with the task that began it, and `details`
     are that one's."""
-    kind = RAW if tty else MULTIPLEXED
+    kind = media_type(call.request.path, terminal=tty)
     response = await begun(call, kind) if wanted.follow else None
     warnings: list[str] = []
     held = bytearray()

@@ -15,7 +15,7 @@ from aiohttp import WSMsgType, web
 from aiohttp.abc import AbstractStreamWriter
 from aiohttp.web_request import BaseRequest
 
-from engine_api.frames import MULTIPLEXED, RAW, framed
+from engine_api.frames import framed, media_type
 
 CHUNK = 32 * 1024
 
@@ -65,7 +65,7 @@ class Connection:
         self._wanted = wanted
         self._reader, self._writer = take_over(request)
         upgraded = request.headers.get("Upgrade", "").lower() == "tcp"
-        kind = RAW if terminal else MULTIPLEXED
+        kind = media_type(request.path, terminal=terminal)
         status = "101 UPGRADED" if upgraded else "200 OK"
         more = "Connection: Upgrade\r\nUpgrade: tcp\r\n" if upgraded else ""
         self._writer.write(f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\n{more}\r\n".encode())

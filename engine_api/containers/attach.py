@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
+from collections.abc import Coroutine
 from contextlib import aclosing, suppress
 from dataclasses import replace
 
@@ -17,11 +19,16 @@ from engine_api.streams import Connection, Socket
 from pyswarm import nodes
 from pyswarm.api import ExecStart, LogsRequest
 from pyswarm.client import Client
+from pyswarm.concurrency import beside, until_first
 from pyswarm.detaching import DETACH_KEYS, Keys
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.node_commands import Resize
 from pyswarm.objects import Task, TaskState, terminal
 from pyswarm.session import Person, Session
+from pyswarm.specs import ContainerSpec
+
+LAST_WORDS = 1.0
+"""Seconds for what a client has sent to reach the process, and to be answered, when the client leaves."""
 
 
 class Attached:
@@ -70,6 +77,7 @@ async def _attachable(call: Call) -> Container:
     container = await find(call.client, call.part("id"))
     if not container.running and container.service is None:
         raise Conflict(f"container {container.name} does not run any more")
+    Keys(call.text("detachKeys") or DETACH_KEYS)
     if container.state == "paused":
         raise Conflict(f"container {call.part('id')} is paused, unpause the container before attach")
     return container
@@ -93,7 +101,7 @@ async def _join(call: Call, container: Container, peer: Person, *, stream: bool)
             wish = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
             with suppress(PyswarmError):  # it ended before anybody could listen: `start` and `wait` say how
                 try:
-                    await session.talk(call.client, wish, heard, keys)
+                    await _talk(session.talk(call.client, wish, heard, keys), heard, spec)
                 except Unavailable:
                     await _go_on(call.client, container, heard, since)
                 if keys is not None and keys.complete:
@@ -102,12 +110,27 @@ async def _join(call: Call, container: Container, peer: Person, *, stream: bool)
         attached.remove(container.id, session)
 
 
+async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: ContainerSpec) -> None:
+    """Until the process ends. Where its input stays open, a client also leaves by closing its own: `echo x | docker
+    attach`."""
+    if spec.stdin_once or spec.tty:
+        await talking
+        return
+    async with beside(talking, heard.silent.wait()) as (talk, silent):
+        await until_first(talk, silent)
+        await until_first(talk, timeout=LAST_WORDS)
+        if talk.done():
+            talk.result()
+
+
 class Heard:
     """A client, and how many bytes of each stream it was sent."""
 
     def __init__(self, peer: Person) -> None:
         self._peer = peer
         self.sent: Counter[str] = Counter()
+        self.silent = asyncio.Event()
+        """Its input has ended."""
 
     async def write(self, stream: str, data: bytes) -> None:
         self.sent[stream] += len(data)
@@ -115,7 +138,10 @@ class Heard:
 
     async def read(self) -> bytes:
         """See Person."""
-        return await self._peer.read()
+        data = await self._peer.read()
+        if not data:
+            self.silent.set()
+        return data
 
 
 async def _go_on(client: Client, container: Container, heard: Heard, since: float) -> None:

@@ -19,7 +19,7 @@ from engine_api.containers.followers import following
 from engine_api.containers.view import Container
 from engine_api.containers.watch import end
 from engine_api.deeds import in_container
-from engine_api.frames import MULTIPLEXED, RAW, framed
+from engine_api.frames import framed, media_type
 from engine_api.structs.fields import Json
 from pyswarm import nodes
 from pyswarm.api import LogMessage, LogsRequest
@@ -161,7 +161,7 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
             call, replace(request, follow=False), tty=container.spec.container.tty, runs=True, details=details
         )
     terminal_ = container.spec.container.tty
-    response = await begun(call, RAW if terminal_ else MULTIPLEXED)
+    response = await begun(call, media_type(call.request.path, terminal=terminal_))
     async with aclosing(followed(call.client, container, request)) as messages:
         async for message in messages:
             data = logs.line(
