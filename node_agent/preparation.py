@@ -96,12 +96,16 @@ class Preparation:
             rootfs=root,
             mounts=_merge_mounts(mounts, network_mounts, read_only=task.spec.container.read_only),
             netns=context.paths.netns(netns_of) if netns_of else None,
-            hostname=hostname(task, context.node),
+            hostname=hostname(self._named_like(task), context.node),
             env=(*generic_resources(task.assigned_generic), *variables),
             cgroup_parent=context.paths.cgroup_parent,
             user=user,
             home=home,
         )
+
+    def _named_like(self, task: Task) -> Task:
+        """Whose host name it has: on another container's network that one's, as /etc/hostname says."""
+        return self.lender.task if self.lender is not None and not task.spec.container.hostname else task
 
     async def _root(self, task: Task, image: ImageConfig) -> tuple[Any, Sequence[BindMount]]:
         lower = await self._context.images.mount(image)

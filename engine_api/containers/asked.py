@@ -22,8 +22,6 @@ CONFIG = (
 
 DEFAULTS = ("IpcMode", "MemorySwap", "ShmSize")
 """Fields that are shown with what applies where nothing was asked for."""
-_USUAL = ("NetworkMode", "default")
-"""Is shown by the network's name."""
 ENDPOINT = ("IPAMConfig", "Links")
 """Fields of an endpoint that its attachment does not say in whole."""
 
@@ -32,7 +30,10 @@ def leftover(body: Json, shown: Json) -> str:
     """What the body of `POST /containers/create` says and `inspect` would not, as JSON; "" for nothing."""
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
     places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
-    host = {name: value for name, value in (body.get("HostConfig") or {}).items() if (name, value) != _USUAL}
+    spelled = {name.lower(): name for name in shown["HostConfig"]}
+    host = {spelled.get(name.lower(), name): value for name, value in (body.get("HostConfig") or {}).items()}
+    if (host.get("NetworkMode") or "").partition(":")[0] in ("default", "container"):
+        del host["NetworkMode"]  # is shown by the network's name, or the container's id
     kept = {
         "Config": _different({name: body.get(name) for name in CONFIG}, shown["Config"]),
         "HostConfig": {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import posixpath
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -154,7 +155,7 @@ async def linked(client: Client, links: Sequence[str], *, strict: bool = False) 
         except NotFound as error:
             if strict:
                 raise NotFound(f"could not get container for {name}: {error}") from None
-        found.append(f"{name}:{alias or name}")
+        found.append(f"{name}:{posixpath.basename(alias) or name}")
     return tuple(found)
 
 

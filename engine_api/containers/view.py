@@ -383,7 +383,19 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
             "Networks": attached,
         },
     }
-    return asked.completed(shown, container.asked)
+    return _with_full_links(asked.completed(shown, container.asked), container)
+
+
+def _with_full_links(shown: dict[str, Any], container: Container) -> dict[str, Any]:
+    """Those of the HostConfig as docker writes them, and tools compare them: `/db:/web/alias`."""
+    if (
+        not shown["HostConfig"]["Links"]
+        or host_config.DEFAULT_NETWORK not in shown["NetworkSettings"]["Networks"]
+    ):
+        return shown
+    pairs = (link.partition(":") for link in container.spec.container.links)
+    links = [f"/{name}:/{container.name}/{alias or name}" for name, _, alias in pairs]
+    return {**shown, "HostConfig": {**shown["HostConfig"], "Links": links}}
 
 
 def _wanted_ports(container: Container) -> Sequence[PortConfig]:
