@@ -31,7 +31,7 @@ async def df(call: Call) -> web.Response:
     here = (await client.info()).node_id
     found: dict[str, Any] = {"LayersSize": used["images"]["size"]}
     found_here = containers(await client.services(), await client.tasks([("node", here)]))
-    everything = [each for each in found_here if each.task is not None]
+    everything = [each for each in found_here if each.node == here]
     images = await images_of(client, everything)
     if "image" in wanted:
         users = Counter(view.image_id(each, images.get(view.image_name(each), {})) for each in everything)

@@ -62,6 +62,7 @@ async def info(call: Call) -> web.Response:
     shown: dict[str, Any] = {
         **structs.info(found, own),
         **_DOCKERS,
+        **await _containers(call, found),
         "Images": len(images),
         "Plugins": _plugins(own),
     }
@@ -72,6 +73,14 @@ async def info(call: Call) -> web.Response:
     if shown["CgroupVersion"] != "2":
         shown["CgroupVersion"] = "1"  # docker knows no hybrid, which has the controllers of version 1
     return answer({**shown, "SystemTime": rfc3339(call.backend.clock.now())})
+
+
+async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
+    """The managers count tasks: a container made by hand is one, however often it has run."""
+    by_hand = [("service", each.id) for each in await call.client.services() if each.spec.standalone]
+    runs = await call.client.tasks(by_hand) if by_hand else ()
+    count = found.tasks - len(runs) + len(by_hand)
+    return {"Containers": count, "ContainersStopped": max(0, count - found.tasks_running)}
 
 
 _NO_SWARM: Mapping[str, Any] = {

@@ -24,6 +24,8 @@ from pyswarm.message import own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
 """docker's kinds of changes."""
+_TOO_LONG = "Health check exceeded timeout"
+"""What is said of a check that was given up: docker has the exit code -1 for it."""
 _OPAQUE = "trusted.overlay.opaque"
 
 
@@ -71,7 +73,7 @@ class Containers:
             {
                 "Start": rfc3339(each.began),
                 "End": rfc3339(each.ended),
-                "ExitCode": each.code,
+                "ExitCode": -1 if each.output.startswith(_TOO_LONG) else each.code,
                 "Output": each.output,
             }
             for each in probes
