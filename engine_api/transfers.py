@@ -15,7 +15,7 @@ from engine_api.call import Call, Route, answer, refusal
 from engine_api.deeds import to_image
 from engine_api.progress import Line, body, lines, stream, told
 from pyswarm import human, nodes, references
-from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
 from pyswarm.node_commands import (
     CheckLogin,
     DescribeImage,
@@ -170,13 +170,31 @@ async def _pulled(call: Call, reference: str, auth: str, platform: str) -> Async
             {"status": f"Status: {what} {familiar(reference)}"},
         ]
 
-    work = lines(lambda say: nodes.ask(call.client, asked, say=say), layers.line, last)
-    async with aclosing(work) as found:
+    async def pull(say: nodes.Say) -> Mapping[str, Any]:
+        try:
+            return await nodes.ask(call.client, asked, say=say)
+        except (NotFound, PermissionDenied) as error:
+            raise _not_pulled(reference, error, anonymous=not auth) from None
+
+    async with aclosing(lines(pull, layers.line, last)) as found:
         async for line in found:
             if begun:
                 yield begun
                 begun = {}
             yield line
+
+
+def _not_pulled(reference: str, error: PyswarmError, *, anonymous: bool) -> PyswarmError:
+    """With the words by which docker's clients know that there is no such image. Registries tell strangers no more of a
+    repository that is not there than of a private one."""
+    if isinstance(error, PermissionDenied) and anonymous:
+        name = familiar(parse(reference).repository)
+        return NotFound(
+            f"pull access denied for {name}, repository does not exist or may require 'docker login': {error}"
+        )
+    if "manifest unknown" in str(error):
+        return NotFound(f"manifest for {familiar(reference)} not found: {error}")
+    return error
 
 
 # ------------------------------------------------------------------------------------------- push

@@ -179,7 +179,7 @@ def summary(
     return {
         "Id": container.id,
         "Names": [f"/{container.name}"],
-        "Image": human.image(spec.image),
+        "Image": _image_as_said(container),
         "ImageID": image_id(container, image),
         "Command": human.command([*entrypoint, *command]),
         "Created": int(container.created),
@@ -191,6 +191,12 @@ def summary(
         "NetworkSettings": {"Networks": attached},
         "Mounts": [mount_point(each) for each in spec.mounts],
     }
+
+
+def _image_as_said(container: Container) -> str:
+    """Without the digest that the managers have pinned a service's to."""
+    name = container.spec.container.image
+    return name if container.service is not None else human.image(name)
 
 
 def image_name(container: Container) -> str:
@@ -339,7 +345,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
     words = [*entrypoint, *command] or [""]
     attached = endpoints(container, networks)
     published = _wanted_ports(container)
-    config = host_config.config(spec, own, human.image(spec.image))
+    config = host_config.config(spec, own, _image_as_said(container))
     shown = {
         "Id": container.id,
         "Created": rfc3339(container.created),

@@ -15,7 +15,7 @@ import pytest
 
 from engine_api.frames import framed
 from pyswarm.api import ExecOutputMessage, LogMessage
-from pyswarm.errors import NotFound, Unavailable
+from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
 from pyswarm.rpc import Peer
 from tests.unit.cli_manager import PlayedControl
@@ -173,6 +173,32 @@ async def test_a_pull_that_fails_at_once_is_an_error_and_a_later_one_a_line(tmp_
             lines = [json.loads(line) for line in (await response.text()).splitlines()]
         assert lines[-1]["error"] == "log in: `docker login x`"
         assert "name an image" in (await rest("POST", "/images/create", status=400))["message"]
+
+
+@pytest.mark.parametrize(
+    ("error", "words"),
+    [
+        (NotFound("registry r has no image web:1: manifest unknown"), "manifest for web:1 not found: "),
+        (
+            PermissionDenied("registry r refused access"),
+            "pull access denied for web, repository does not exist",
+        ),
+    ],
+)
+async def test_what_cannot_be_pulled_is_not_found_in_docker_s_words(
+    tmp_path: Path, error: Exception, words: str
+) -> None:
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        _answers(rest, image_pull=error)
+        assert words in (await rest("POST", "/images/create?fromImage=web&tag=1", status=404))["message"]
+
+
+async def test_a_container_names_its_image_by_the_digest_that_was_said(tmp_path: Path) -> None:
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        _answers(rest, image_inspect=IMAGE)
+        pinned = f"web@sha256:{'a' * 64}"
+        await rest("POST", "/containers/create?name=c1", {**WEB, "Image": pinned}, 201)
+        assert (await rest("GET", "/containers/c1/json"))["Config"]["Image"] == pinned
 
 
 async def test_who_is_attached_hears_the_rest_under_the_next_leader(
