@@ -7,10 +7,15 @@ therefore the manifests that an image was known by go along, in a file that dock
 from __future__ import annotations
 
 import asyncio
+import bz2
+import gzip
 import hashlib
 import io
 import json
+import lzma
+import shutil
 import tarfile
+import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -28,6 +33,7 @@ INDEX = "manifest.json"
 KNOWN = "pyswarm.json"
 """By image id: the digests it was known by in each repository, and the manifests that prove them."""
 _MOST_MANIFESTS = 100
+_COMPRESSIONS = ((b"\x1f\x8b", gzip.GzipFile), (b"BZh", bz2.BZ2File), (b"\xfd7zXZ", lzma.LZMAFile))
 
 
 class Archives:
@@ -69,6 +75,10 @@ class Archives:
     async def load(self, source: Path, platforms: Sequence[str] = ()) -> Sequence[str]:
         """Read a docker archive into the store, or what it has for the `platforms`; returns the names of its
         images, ids of those without."""
+        with self._buildah.scratch("load") as work:
+            return await self._load(await asyncio.to_thread(_plain, source, work / "images.tar"), platforms)
+
+    async def _load(self, source: Path, platforms: Sequence[str]) -> Sequence[str]:
         loaded: list[str] = []
         known = await asyncio.to_thread(_read_known, source)
         for number, found in enumerate(await asyncio.to_thread(names, source)):
@@ -102,6 +112,21 @@ class Archives:
         ).items():
             if digest in proofs:
                 self._origins.note(image_id, repository, digest)
+
+
+def _plain(archive: Path, target: Path) -> Path:
+    """The archive itself, or `target` with what it is without its compression. Raises Invalid."""
+    with archive.open("rb") as file:
+        start = file.read(8)
+    opened = next((each for magic, each in _COMPRESSIONS if start.startswith(magic)), None)
+    if opened is None:
+        return archive
+    try:
+        with opened(archive) as packed, target.open("wb") as plain:
+            shutil.copyfileobj(packed, plain)
+    except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
+        raise Invalid(f"cannot unpack the archive of images: {error}") from None
+    return target
 
 
 def _texts(value: object) -> Iterator[str]:
