@@ -24,11 +24,13 @@ from pyswarm.node_commands import RED, BuildImage, InspectImage, PruneImages
 from pyswarm.pruning import chosen
 from pyswarm.references import familiar
 
-_STEP = re.compile(r"STEP (\d+/\d+): (.*)")
+_STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
+_LAST = re.compile(r"(\[\d+/\d+\] )?COMMIT|Successfully tagged ")
 _FAILED = re.compile(r'building at STEP "RUN (.*)": (?:while running runtime: )?exit status (\d+)', re.DOTALL)
 _WORDS = (
     (r'^no contents in ".*/(.*)"', r"the Dockerfile (\1) cannot be empty"),
     (r'^The target (".*") was not found', r"target stage \1 could not be found"),
+    (r"^stat .*/context/(.*): no such file or directory", r"Cannot locate specified Dockerfile: \1"),
     (r"^cannot find Containerfile or Dockerfile", "Cannot locate specified Dockerfile: Dockerfile"),
     (
         r'STEP "(COPY|ADD) .*checking on sources under .*/context": copier: stat: "/?(.*)": no such file',
@@ -109,7 +111,7 @@ def failed(text: str) -> str:
 
 def printed(text: str) -> Line | None:
     """buildah's line as docker's builder writes it; None for what it says at the end, by names of its own."""
-    if text.startswith(("COMMIT", "Successfully tagged ")):
+    if _LAST.match(text):
         return None
     if text.startswith(RED):
         return {"stream": f"{text}\n{_PLAIN}"}

@@ -11,7 +11,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.clock import Clock
 
-_STEP = re.compile(r"STEP (\d+/\d+): (.*)")
+_STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
 
 
 class Steps:

@@ -25,7 +25,7 @@ from pyswarm.errors import Invalid
 from pyswarm.node_commands import RED, BuildImage
 from pyswarm.references import insecure, parse
 
-_DOCKERFILES = ("Containerfile", "Dockerfile")
+_DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 OF_CONTAINER = "made of container "
 """In the history of an image, before the id of the container that it was made of, and that of its image."""
 _CHANGES = (

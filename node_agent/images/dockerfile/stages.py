@@ -57,6 +57,8 @@ class Stage:
     environment: Mapping[str, Value] = field(default_factory=dict[str, Value])
     directories: Sequence[Value] = ()
     """What each WORKDIR has said."""
+    shell: str = ""
+    """What SHELL has said, in this Dockerfile."""
     sources: set[str] = field(default_factory=set[str])
     """Names of the stages that it is made of."""
     mounted: bool = False
@@ -90,6 +92,8 @@ class Stages:
             now.environment = {**now.environment, **{name: self.value(value) for name, _, value in pairs}}
         elif each.word == "WORKDIR":
             now.directories = (*now.directories, self.value(rest))
+        elif each.word == "SHELL" and "ONBUILD" not in each.head.upper():
+            now.shell = rest
         named = (self.named(self.value(name)()) for flag in flags for name in _SOURCE.findall(flag))
         now.sources |= {stage.name for stage in named if stage is not None}
 
@@ -103,6 +107,7 @@ class Stages:
             arguments=parent.arguments,
             environment=parent.environment,
             directories=parent.directories,
+            shell=parent.shell,
             sources={parent.name},
         )
         self.all.append(self._now)
@@ -113,6 +118,11 @@ class Stages:
             value = partial(str, self._given[name])
         if value is not None:
             self._now.arguments = {**self._now.arguments, name: value}
+
+    @property
+    def shell(self) -> str:
+        """Of the present stage; "" for the usual one."""
+        return self._now.shell
 
     def named(self, name: str) -> Stage | None:
         """The stage of that name or number."""

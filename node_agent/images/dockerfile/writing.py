@@ -21,6 +21,7 @@ CONTEXT = "pyswarm-heredocs"
 """Name of the build context that has the files."""
 _IDLE = "ARG PYSWARM_MOUNTED\n"
 """Ends a stage that is mounted: buildah 1.28 mounts it without its last step when that came from the cache."""
+_RANGE = re.compile(r"(?<!\S)(\d{1,5})-(\d{1,5})((?:/\w+)?)(?!\S)")
 _SHOWN = 60
 """Characters of a script that are shown of it."""
 
@@ -71,6 +72,10 @@ def written(
             lines.append(line)
         elif each.word == "HEALTHCHECK":
             lines.append(_healthcheck(each, known, warnings))
+        elif each.word == "EXPOSE" and _RANGE.search(each.rest):
+            lines.append(f"{each.head}{_RANGE.sub(_each_port, each.rest)}\n")
+        elif each.word in ("CMD", "ENTRYPOINT"):
+            lines.append(_in_its_shell(each, known.shell))
         else:
             lines.append(each.raw)
     for end, stage in ends:
@@ -103,6 +108,19 @@ def _after(exports: str, command: str) -> str:
         with suppress(ValueError):
             return json.dumps(["/bin/sh", "-c", f'{exports}exec "$@"', "sh", *json.loads(command)])
     return exports + command
+
+
+def _each_port(ports: re.Match[str]) -> str:
+    """buildah takes a range for the name of one port."""
+    return " ".join(f"{number}{ports[3]}" for number in range(int(ports[1]), int(ports[2]) + 1)) or ports[0]
+
+
+def _in_its_shell(each: Instruction, shell: str) -> str:
+    """buildah heeds SHELL for RUN alone."""
+    if shell and not each.rest.startswith("[") and "ONBUILD" not in each.head.upper():
+        with suppress(ValueError, TypeError):  # buildah says what is wrong with it
+            return f"{each.head}{json.dumps([*json.loads(shell), each.rest.strip()])}\n"
+    return each.raw
 
 
 def _healthcheck(each: Instruction, known: Stages, warnings: list[str]) -> str:
