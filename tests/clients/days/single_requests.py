@@ -3,8 +3,11 @@
 Wants DOCKER_HOST and the image `busybox` in the engine; prints what was answered.
 """
 
+import gzip
 import io
 import json
+import socket
+import time
 
 from docker_py import IDLE, api, archive, of, say, until
 
@@ -46,6 +49,14 @@ def output(script, **options):
 
 def shown(id, version="1.51"):
     return ask("GET", f"/containers/{id}/json", version=version).json()
+
+
+def soon(condition):
+    """Whether it holds within five seconds: what is to be removed lingers for ten."""
+    end = time.monotonic() + 5
+    while not (found := condition()) and time.monotonic() < end:
+        time.sleep(0.05)
+    return found
 
 
 def built(text, **options):
@@ -179,6 +190,59 @@ def limits():
     say("for good", shown(loop)["State"]["Status"])
 
 
+def terminals():
+    sized = started(["stty", "size"], host={"ConsoleSize": [57, 123]}, Tty=True)
+    api.wait(sized)
+    say("its size", api.logs(sized))
+    one = started(Tty=True)
+    api.resize(one, 33, 77)
+    say(
+        "with nobody attached",
+        soon(lambda: api.exec_start(api.exec_create(one, "stty -F /dev/console size")) == b"33 77\n"),
+    )
+    told("zz", ask("POST", f"/containers/{one}/attach", stream=1, detachKeys="zz"))
+    for version in ("1.41", "1.42"):
+        say(
+            version,
+            ask("GET", f"/containers/{made()}/logs", version=version, stdout=1).headers["Content-Type"],
+        )
+    reader = started(["cat"], OpenStdin=True)
+    stream = api.attach_socket(reader, {"stdin": 1, "stdout": 1, "stream": 1})
+    stream._sock.sendall(b"a line\n")
+    say("echoed", until(lambda: api.logs(reader)))
+    stream._sock.shutdown(socket.SHUT_WR)
+    stream.read()
+    say("let go at the end of its input", shown(reader)["State"]["Status"])
+
+
+def others():
+    started(name="first")
+    second = started(name="second", host={"Links": ["first:alias"]})
+    say("links", shown(second)["HostConfig"]["Links"])
+    say(
+        "linked as that says",
+        output("echo $ALIAS_NAME | cut -d/ -f3", host={"Links": ["/first:/second/alias"]}),
+    )
+    shared = {"NetworkMode": "container:second"}
+    say("whose network", shown(made(host=shared))["HostConfig"]["NetworkMode"] == f"container:{second}")
+    say("and whose name", output("hostname", host=shared).decode().strip() == second[:12])
+    odd = {"image": "busybox", "hostconfig": {"binds": ["/tmp:/a"]}}
+    say("in lower case", shown(ask("POST", "/containers/create", odd).json()["Id"])["HostConfig"]["Binds"])
+    api.restart(second, timeout=0)
+    api.kill(second)
+    api.start(second)
+    counts = api.info()["Containers"], len(api.df()["Containers"]), len(api.containers(all=True))
+    say("counted", counts, api.info()["ContainersStopped"])
+    api.stop(gone := started(name="passing", host={"AutoRemove": True}), timeout=0)
+    say("gone when it is stopped", soon(lambda: ask("GET", f"/containers/{gone}/json").status_code == 404))
+    started(["true"], name="passing", host={"AutoRemove": True})
+    say("its name is free when it has ended", soon(lambda: asked_for(name="passing").status_code == 201))
+    slow = started(
+        Healthcheck={"Test": ["CMD", "sleep", "9"], "Interval": 10**8, "Timeout": 10**8, "Retries": 99}
+    )
+    say("a check that takes too long", until(lambda: shown(slow)["State"]["Health"]["Log"])[0]["ExitCode"])
+
+
 def events():
     stream = api.events(decode=True, filters={"type": "container", "label": "day=requests"})
     api.remove_container(started(Labels={"day": "requests"}), force=True)
@@ -258,6 +322,23 @@ def images():
     say("cancelled", ask("POST", "/build/cancel", id="x").status_code)
 
 
+def dockerfiles():
+    text = 'FROM busybox AS a\nSHELL ["/bin/sh", "-ec"]\nFROM a\nEXPOSE 90-91 7-8/udp\nCMD one two\n'
+    answer = ask("POST", "/build", data=archive({"dockerfile": text.encode()}), t="ranged")
+    say("steps", [line.split()[3] for line in _printed(answer) if line.startswith("Step ")])
+    say("image", of(api.inspect_image("ranged")["Config"], "ExposedPorts Cmd"))
+    saved = gzip.compress(b"".join(api.get_image("ranged")))
+    api.remove_image("ranged")
+    say(
+        "compressed", [line for line in _printed(ask("POST", "/images/load", data=saved)) if "Loaded" in line]
+    )
+    api.remove_image("ranged")
+
+
+def _printed(answer):
+    return [json.loads(line).get("stream", "") for line in answer.text.splitlines()]
+
+
 def platforms():
     files, far = archive({"a": b"b"}), "127.0.0.1:1/far"
     ask("POST", "/images/create", data=files, fromSrc="-", repo=far, platform="linux/arm/v7")
@@ -277,7 +358,19 @@ def platforms():
 
 
 if __name__ == "__main__":
-    for part in (mistakes, settings, mounts, limits, events, networks, images, platforms):
+    for part in (
+        mistakes,
+        settings,
+        mounts,
+        limits,
+        terminals,
+        others,
+        events,
+        networks,
+        images,
+        dockerfiles,
+        platforms,
+    ):
         print(f"\n## {part.__name__}")
         part()
         for container in api.containers(all=True):
