@@ -20,6 +20,7 @@ from engine_api import (
     networks,
     nodes,
     payloads,
+    raw_body,
     services,
     swarm,
     system,
@@ -87,6 +88,7 @@ def application(backend: Backend) -> web.Application:
     """Serves every route with and without a version before it."""
     app = web.Application(middlewares=[_answered], client_max_size=MAX_JSON)
     app.on_response_prepare.append(_introduce)
+    app.on_response_prepare.append(raw_body.answering)
     app[HEARD] = WeakSet()
     app[attach.KEY] = attach.Attached()
     app[execs.KEY] = execs.Execs()

@@ -1,6 +1,7 @@
 """Files of containers on this machine: the agent's program and this process hand them over at a socket of their own.
 
-By way of the managers, as they come from other nodes, they would be packed into messages three times.
+By way of the managers, as they come from other nodes, they would be packed into messages three times. An upload in
+chunks, as docker's command line sends it, does not even pass through here: the program is lent the client's connection.
 """
 
 from __future__ import annotations
@@ -8,23 +9,21 @@ from __future__ import annotations
 import asyncio
 import secrets
 import socket
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from aiohttp import web
 
+from engine_api import raw_body
 from engine_api.call import Call
 from pyswarm import nodes
-from pyswarm.concurrency import beside, until_first
-from pyswarm.errors import PyswarmError
+from pyswarm.concurrency import beside, filled, until_first
 from pyswarm.node_commands import ReadFiles, WriteFiles
 
 CHUNK = 256 << 10
 """Bytes that are handed on at a time: less wakes the other side too often, more leaves the processor's cache."""
-PIECES = 512
-"""Of one sendmsg(2), which takes 1024."""
 BUFFER = 1 << 20
 """Bytes that a socket holds, so that neither side waits for the other."""
 
@@ -58,40 +57,31 @@ async def _send_on(call: Call, response: web.StreamResponse, connection: socket.
 
 async def write(call: Call, asked: WriteFiles) -> bool:
     """Unpack the request's body. False when the agent has not come for it (see `read`), and nothing was read."""
-    async with (
-        _listening(call.backend.config.run) as (name, listening),
-        beside(_accepted(listening)) as (coming,),
-        beside(_feed(call, coming)),
-    ):
+    async with _listening(call.backend.config.run) as (name, listening):
+        question = nodes.ask(call.client, replace(asked, socket=name))
+        async with beside(question, _accepted(listening)) as (answer, coming):
+            await until_first(answer, coming)
+            if not coming.done():
+                return False
+            with coming.result() as connection, raw_body.lent(call.request) as chunked:
+                async with beside(_feed(call, connection, chunked)):
+                    await answer
+    return True
+
+
+async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
+    """See `node_agent.archive_streams.handed_over`. To pass a body on takes as long as to unpack it."""
+    loop = asyncio.get_running_loop()
+    with suppress(ConnectionError):  # it has given up, and the agent says why
         try:
-            await nodes.ask(call.client, replace(asked, socket=name))
-        except PyswarmError:
-            if coming.done():
-                raise
-        return coming.done()
-
-
-async def _feed(call: Call, coming: asyncio.Future[socket.socket]) -> None:
-    with await coming as connection, suppress(ConnectionError):  # it has given up, and the agent says why
-        pieces: list[bytes] = []
-        size = 0
-        async for piece, _ in call.request.content.iter_chunks():
-            pieces.append(piece)
-            size += len(piece)
-            if size >= CHUNK or len(pieces) >= PIECES:
-                await _send(connection, pieces, size)
-                pieces, size = [], 0
-        await _send(connection, pieces, size)
-
-
-async def _send(connection: socket.socket, pieces: Sequence[bytes], size: int) -> None:
-    """Without joining them, as far as the socket has room."""
-    try:
-        sent = connection.sendmsg(pieces)
-    except BlockingIOError:
-        sent = 0
-    if sent < size:
-        await asyncio.get_running_loop().sock_sendall(connection, memoryview(b"".join(pieces))[sent:])
+            socket.send_fds(connection, [b"\0"], [] if chunked is None else [chunked[1]])
+            if chunked is not None:
+                await loop.sock_sendall(connection, chunked[0])
+                return
+            async for piece in filled(call.request.content, CHUNK):
+                await loop.sock_sendall(connection, piece)
+        finally:
+            connection.shutdown(socket.SHUT_WR)
 
 
 async def _accepted(listening: socket.socket) -> socket.socket:

@@ -21,6 +21,7 @@ from aiohttp import web
 from engine_api.app import HEARD, serving
 from engine_api.call import Backend
 from engine_api.metrics import exporting
+from engine_api.raw_body import Recorder
 from engine_api.remembered import RememberingStub
 from pyswarm import nodeconfig, telemetry
 from pyswarm.client import Client
@@ -103,7 +104,7 @@ class Server:
                     server, connection, ssl=_tls(self._backend.config), ssl_handshake_timeout=PATIENCE
                 )
             else:
-                transport, _ = await loop.connect_accepted_socket(server, connection)
+                transport, _ = await loop.connect_accepted_socket(lambda: Recorder(server()), connection)
         except (OSError, PyswarmError) as error:
             log.info("a Docker client was not served: %s", error)
             connection.close()

@@ -20,6 +20,7 @@ from pyswarm.concurrency import ending, filled
 from pyswarm.errors import Conflict, Invalid, named
 
 CHUNK = 512 * 1024
+_PROGRAM = "import sys; sys.path.append(sys.argv[1]); from node_agent.inside import main; sys.exit(main(sys.argv[2:]))"
 _SOCKET = re.compile(r"[0-9a-f]{16}\.files")
 
 
@@ -68,7 +69,7 @@ class Files:
 
     async def write_from(self, name: str, asked: Target, path: str, *, how: Sequence[str]) -> None:
         """`write` what the program itself reads from a socket."""
-        words = ("write", path, *how)
+        words = ("write", path, *how, "handed-over")
         async with self._reach.files(asked) as place:
             with self._connected(name) as connection:
                 async with _running(_seen(place), *words, input=connection) as process:
@@ -140,9 +141,9 @@ async def _running(
     input: int | socket.socket = asyncio.subprocess.PIPE,
     output: int | socket.socket = asyncio.subprocess.PIPE,
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    program = str(Path(inside.__file__).resolve())
+    packages = str(Path(inside.__file__).resolve().parents[1])
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-I", "-S", program, json.dumps(place), *words),
+        *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(place), *words),
         stdin=input if isinstance(input, int) else input.fileno(),
         stdout=output if isinstance(output, int) else output.fileno(),
         stderr=asyncio.subprocess.PIPE,

@@ -1,12 +1,12 @@
 """Files and processes of a container, from outside: a program of its own, whose root directory is the container's.
 
-    python -I -S inside.py PLACE stat PATH | read PATH | write PATH [keep] [any-kind] | ps
+Its arguments: `PLACE stat PATH | read PATH | write PATH [keep] [any-kind] [handed-over] | ps`.
 
 PLACE is JSON: the container's `root`, and `mounts` (source, target, whether it is read-only) that it is to have there.
 
 The container may be hostile, and its image empty. So the kernel resolves every path below the container's root, nothing
 is loaded from there (a library that was loaded late made CVE-2019-14271 of `docker cp`), and no program of the image is
-run. The standard library alone is imported. An error is one line of JSON on standard error.
+run. All is imported first, and little but the standard library. An error is one line of JSON on standard error.
 """
 
 from __future__ import annotations
@@ -15,21 +15,23 @@ import bz2
 import ctypes
 import encodings.idna
 import gzip
-import io
 import json
 import lzma
 import os
 import posixpath
 import shutil
+import socket
 import stat
 import sys
 import tarfile
 import time
 import zlib
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
+
+from node_agent.archive_streams import PIECE, Onward, handed_over
 
 PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
 """What tarfile imports when it meets such an archive: too late, behind the container's root."""
@@ -46,9 +48,7 @@ _KINDS = (
 _FLAGS = ((stat.S_ISUID, 1 << 23), (stat.S_ISGID, 1 << 22), (stat.S_ISVTX, 1 << 20))
 
 
-_PIECE = 1 << 17
-"""Bytes that tarfile reads and writes at a time: so many stay in the processor's cache."""
-_WIDE: Mapping[str, Any] = {"bufsize": _PIECE, "copybufsize": _PIECE}
+_WIDE: Mapping[str, Any] = {"bufsize": PIECE, "copybufsize": PIECE}
 
 
 class Refused(Exception):
@@ -167,41 +167,13 @@ _KERNELS = ("dev", "proc", "sys")
 """What is in these directories is no file of the container."""
 
 
-class _Onward(io.BufferedReader):
-    """A stream as a file in which one can go forward. Of a file tarfile hands on what it reads; of a stream it copies
-    each piece twice."""
-
-    def __init__(self, source: Any) -> None:  # Any: whatever has `readinto`
-        super().__init__(source)
-        self._place = 0
-
-    def plain(self) -> bool:
-        """Whether a tar archive comes that is not compressed: by the magic of POSIX's and GNU's headers."""
-        return self.peek(tarfile.BLOCKSIZE)[257:262] == b"ustar"
-
-    def read(self, size: int | None = -1, /) -> bytes:
-        data = super().read(size)
-        self._place += len(data)
-        return data
-
-    def tell(self) -> int:
-        return self._place
-
-    def seek(self, place: int, whence: int = os.SEEK_SET, /) -> int:
-        if whence != os.SEEK_SET or place < self._place:
-            raise tarfile.StreamError("seeking backwards is not allowed")
-        while place > self._place and self.read(min(place - self._place, _PIECE)):
-            pass
-        return self._place
-
-
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
     """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
     if not Path(path).is_dir():
         raise Refused(
             "Invalid" if Path(path).exists() else "NotFound", f"{path} is no directory of the container"
         )
-    stream = _Onward(source)
+    stream = Onward(source)
     with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
         for member in tar:
             if not keep:
@@ -291,7 +263,13 @@ def main(arguments: Sequence[str]) -> int:
         elif verb == "read":
             read(path, sys.stdout.buffer)
         elif verb == "write":
-            write(path, sys.stdin.buffer, keep="keep" in arguments[3:], any_kind="any-kind" in arguments[3:])
+            how = arguments[3:]
+            with (
+                handed_over(socket.socket(fileno=0))
+                if "handed-over" in how
+                else nullcontext(sys.stdin.buffer) as source
+            ):
+                write(path, source, keep="keep" in how, any_kind="any-kind" in how)
         else:
             sys.stdout.write(json.dumps(processes()))
         return 0
@@ -299,7 +277,3 @@ def main(arguments: Sequence[str]) -> int:
         refused = refusal(error, path)
         sys.stderr.write(json.dumps({"name": refused.name, "text": str(refused)}))
         return 1
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))

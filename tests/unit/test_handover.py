@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import socket
+import tarfile
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -13,7 +15,8 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from engine_api import handover
+from engine_api import handover, raw_body
+from node_agent.archive_streams import handed_over
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.node_commands import ReadFiles, WriteFiles
 
@@ -56,6 +59,14 @@ async def served(
     assert list(directory.iterdir()) == [], "the socket is gone"
 
 
+def taken(path: Path) -> bytes:
+    """What the agent's program reads there."""
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.connect(str(path))
+        with handed_over(connection) as source:
+            return source.read()
+
+
 def _missing() -> web.Response:
     return web.Response(status=404)
 
@@ -76,9 +87,7 @@ async def test_the_agent_reads_what_was_sent(tmp_path: Path, monkeypatch: pytest
 
     async def agent(path: Path) -> None:
         nonlocal got
-        reader, writer = await asyncio.open_unix_connection(path)
-        got = await reader.read()
-        writer.close()
+        got = await asyncio.to_thread(taken, path)
 
     async with served(tmp_path, agent, monkeypatch) as client:
         assert (await client.put("/", data=MUCH)).status == 200
@@ -108,22 +117,96 @@ async def test_an_agent_that_does_not_come_is_asked_for_messages(
         assert [(await client.get("/")).status, (await client.put("/", data=b"x")).status] == [404, 404]
 
 
-async def test_a_slow_agent_gets_all_of_many_small_pieces(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(handover, "BUFFER", 4096)
-    got = b""
+# ------------------------------------------------------------------------------ the client's own connection
 
-    async def agent(path: Path) -> None:
-        nonlocal got
-        reader, writer = await asyncio.open_unix_connection(path)
-        got = await reader.read()
+HEAD = b"PUT /?path=%2Fa HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+
+
+@asynccontextmanager
+async def uploading(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[SimpleNamespace]:
+    """A connection to a server whose handler has the agent's program read the body, into `got`, once `go` is set."""
+    go, lent, got = asyncio.Event(), asyncio.Event(), []
+    real = raw_body.lent
+
+    @contextmanager
+    def lending(request):
+        with real(request) as chunked:
+            if chunked is not None:
+                lent.set()
+            yield chunked
+
+    async def ask(client: object, asked: Any) -> None:
+        await go.wait()
+        try:
+            got.append(await asyncio.to_thread(taken, directory / asked.socket))
+        except tarfile.ReadError as error:
+            got.append(str(error).encode())
+
+    async def answer(request: web.Request) -> web.Response:
+        backend = SimpleNamespace(config=SimpleNamespace(run=directory))
+        if request.method == "PUT":
+            await handover.write(
+                SimpleNamespace(request=request, client=None, backend=backend), WriteFiles(path="/")
+            )
+        return web.Response()
+
+    monkeypatch.setattr(handover.nodes, "ask", ask)
+    monkeypatch.setattr(raw_body, "lent", lending)
+    app = web.Application()
+    app.router.add_route("*", "/", answer)
+    app.on_response_prepare.append(raw_body.answering)
+    runner = web.AppRunner(app, handler_cancellation=True)
+    await runner.setup()
+    ours, theirs = socket.socketpair()
+    await asyncio.get_running_loop().connect_accepted_socket(
+        lambda: raw_body.Recorder(runner.server()), theirs
+    )
+    reader, writer = await asyncio.open_unix_connection(sock=ours)
+    try:
+        async with asyncio.timeout(10):
+            yield SimpleNamespace(reader=reader, writer=writer, go=go, lent=lent, got=got)
+    finally:
         writer.close()
+        await runner.cleanup()
 
-    async def pieces() -> AsyncGenerator[bytes]:
-        for start in range(0, len(MUCH), 100):
-            yield MUCH[start : start + 100]
 
-    async with served(tmp_path, agent, monkeypatch) as client:
-        assert (await client.put("/", data=pieces())).status == 200
-    assert got == MUCH
+def in_chunks(data: bytes, size: int) -> bytes:
+    pieces = (data[start : start + size] for start in range(0, len(data), size))
+    return b"".join(b"%X;x=y\r\n%b\r\n" % (len(each), each) for each in pieces) + b"0\r\nTrailer: t\r\n\r\n"
+
+
+@pytest.mark.parametrize("size", [100, 32768, 10**6])
+@pytest.mark.parametrize("cut", [0, 1, 9, 110, 111, 70_000, -3])
+async def test_the_program_reads_on_wherever_the_server_has_stopped(tmp_path, monkeypatch, size, cut):
+    body = in_chunks(MUCH, size)
+    async with uploading(tmp_path, monkeypatch) as it:
+        it.writer.write(b"HEAD / HTTP/1.1\r\nHost: x\r\n\r\n")  # as docker cp begins
+        await it.reader.readuntil(b"\r\n\r\n")
+        it.writer.write(HEAD + body[:cut])
+        it.go.set()
+        await it.lent.wait()
+        it.writer.write(body[cut:])
+        head = await it.reader.readuntil(b"\r\n\r\n")
+    assert head.startswith(b"HTTP/1.1 200") and b"Connection: close" in head
+    assert it.got == [MUCH]
+
+
+async def test_a_body_that_has_come_whole_leaves_the_connection_as_it_is(tmp_path, monkeypatch):
+    async with uploading(tmp_path, monkeypatch) as it:
+        it.go.set()
+        for _ in range(2):
+            it.writer.write(HEAD + in_chunks(HEAD, 10))
+            assert b"close" not in await it.reader.readuntil(b"\r\n\r\n")
+    assert it.got == [HEAD, HEAD] and not it.lent.is_set()
+
+
+@pytest.mark.parametrize(("rest", "said"), [(b"5\r\nab", b"has gone away"), (b"-5\r\n", b"is not in chunks")])
+async def test_a_body_that_breaks_off_is_an_error(tmp_path, monkeypatch, rest, said):
+    async with uploading(tmp_path, monkeypatch) as it:
+        it.writer.write(HEAD + b"2\r\nab\r\n")
+        it.go.set()
+        await it.lent.wait()
+        it.writer.write(rest)
+        it.writer.write_eof()
+        await it.reader.read()
+    assert said in it.got[0]
