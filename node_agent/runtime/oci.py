@@ -102,10 +102,6 @@ class Conmon:
         """`v1/cgroupfs`, as the node's description says it."""
         return f"{self.layout.version}/{'systemd' if self._systemd else 'cgroupfs'}"
 
-    def runtime_names(self) -> Sequence[str]:
-        """The OCI runtimes that a spec may name on this node."""
-        return self._runtimes.names()
-
     def close(self) -> None:
         """Forget everything and give back descriptors. Containers and their monitors live on."""
         for container in self._containers.values():
