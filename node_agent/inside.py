@@ -14,6 +14,7 @@ from __future__ import annotations
 import bz2
 import ctypes
 import encodings.idna
+import errno
 import gzip
 import json
 import lzma
@@ -65,6 +66,11 @@ def refusal(error: Exception, path: str) -> Refused:
         return error
     if isinstance(error, FileNotFoundError):
         return Refused("NotFound", f"Could not find the file {path} in the container")
+    if (
+        isinstance(error, OSError) and error.errno == errno.EROFS
+    ):  # of writing, so behind the container's root
+        own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
+        return Refused("Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only")
     return Refused("Invalid", f"{path}: {error}")
 
 
@@ -169,10 +175,8 @@ _KERNELS = ("dev", "proc", "sys")
 
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
     """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
-    if not Path(path).is_dir():
-        raise Refused(
-            "Invalid" if Path(path).exists() else "NotFound", f"{path} is no directory of the container"
-        )
+    if not stat.S_ISDIR(Path(path).stat().st_mode):
+        raise Refused("Invalid", "extraction point is not a directory")
     stream = Onward(source)
     with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
         for member in tar:

@@ -217,6 +217,24 @@ def test_the_files_of_a_container_that_does_not_run(command: Docker, tmp_path: P
     command("rmi", "ofjob")
 
 
+def test_a_large_upload_comes_whole_or_is_refused_in_docker_s_words(
+    shared: Cluster, command: Docker, tmp_path: Path
+) -> None:
+    large = tmp_path / "large"
+    large.write_bytes(os.urandom(20_000_003))
+    mounts = ("--read-only", "-v", "/open", "-v", "closed:/closed:ro")
+    command("run", "--detach", "--name", "taker", *mounts, "busybox", "sleep", "1000")
+    command("cp", str(large), "taker:/open")
+    command("cp", "taker:/open/large", str(tmp_path / "back"))
+    assert (tmp_path / "back").read_bytes() == large.read_bytes()
+    for place, what in (("/", "container rootfs"), ("/closed", "mounted volume")):
+        arguments = ("-H", f"unix://{shared.config.docker_socket}", "cp", large, f"taker:{place}")
+        done = subprocess.run([oracle("docker"), *arguments], capture_output=True, text=True, check=False)
+        assert done.returncode == 1 and f"{what} is marked read-only" in done.stderr
+    command("rm", "--force", "--volumes", "taker")
+    command("volume", "rm", "closed")
+
+
 def test_what_an_answered_call_did_is_seen_by_the_next(shared: Cluster) -> None:
     engine = docker.DockerClient(base_url=f"unix://{shared.config.docker_socket}")
     container = engine.containers.run("busybox", SLEEPER, detach=True)

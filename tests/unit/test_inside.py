@@ -65,8 +65,10 @@ def test_files_go_nowhere_but_below_the_directory(tmp_path: Path) -> None:
     with pytest.raises(tarfile.TarError):
         inside.write(str(tmp_path / "in"), archive, keep=True)
     assert not (tmp_path / "out").exists()
-    with pytest.raises(inside.Refused, match="is no directory"):
+    with pytest.raises(FileNotFoundError):
         inside.write(str(tmp_path / "nope"), archive, keep=True)
+    with pytest.raises(inside.Refused, match="extraction point is not a directory"):
+        inside.write(__file__, archive, keep=True)
 
 
 def test_this_process_is_among_the_processes() -> None:
