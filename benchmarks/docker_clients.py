@@ -125,7 +125,7 @@ WORK: Mapping[str, Callable[[Side], None]] = {
     "build": _build(),
 }
 SLOW = ("cp", "logs")
-"""What is done three times at most."""
+"""What is done seven times at most."""
 
 
 def _prepare(side: Side, wanted: list[str]) -> None:
@@ -184,7 +184,7 @@ def main() -> None:
         _settled(sides)
         print(f"{'ms':<28}{'dockerd':>9}{'pyswarm':>9}{'ratio':>8}    CPU {'dockerd':>9}{'pyswarm':>9}")
         for name in wanted:
-            for _ in range(min(3, asked.rounds) if name.startswith(SLOW) else asked.rounds):
+            for _ in range(min(7, asked.rounds) if name.startswith(SLOW) else asked.rounds):
                 for side in sides:
                     side.measure(name, WORK[name])
             _show(name, *sides)
