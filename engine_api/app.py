@@ -31,7 +31,7 @@ from engine_api import (
 )
 from engine_api.buildkit import routes as buildkit
 from engine_api.call import Backend, Call, Route, caller, refusal
-from engine_api.containers import archives, attach, commit, create, execs, life, listing, look
+from engine_api.containers import archives, attach, commit, create, execs, inspection, life, listing, look
 from engine_api.containers import networks as connections
 from engine_api.structs import http_status
 from pyswarm import __version__
@@ -61,6 +61,7 @@ ROUTES: tuple[Route, ...] = (
     *create.ROUTES,
     *life.ROUTES,
     *listing.ROUTES,
+    *inspection.ROUTES,
     *look.ROUTES,
     *connections.ROUTES,
     *execs.ROUTES,

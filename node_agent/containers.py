@@ -15,6 +15,7 @@ from typing import Any
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Commit
 from node_agent.reach import Reach, Target
+from node_agent.runtime import users
 from node_agent.runtime.oci import Conmon
 from node_agent.worker import Worker
 from pyswarm import node_commands
@@ -65,6 +66,14 @@ class Containers:
         """The container's use of the machine right now, as `ContainerStats`."""
         found = await self._runtime.stats(task)
         return {each.name: getattr(found, each.name) for each in own_fields(found)}
+
+    def user_problem(self, task: str, user: str) -> str:
+        """See `CheckUser`. Raises NotFound."""
+        try:
+            users.of_process(self._worker.started(task).status.pid, user)
+        except Invalid as error:
+            return str(error)
+        return ""
 
     def health(self, task: str) -> Mapping[str, Any]:
         """docker's `FailingStreak` and `Log` of the checks so far."""

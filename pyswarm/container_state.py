@@ -68,3 +68,12 @@ def _aside(status: TaskStatus, what: State) -> str:
 
 def _ended(status: TaskStatus, now: float) -> str:
     return human.duration(now - (status.finished_at or status.timestamp))
+
+
+def not_started(reason: str, otherwise: int = 126) -> int:
+    """docker's exit code for the runtime's reason why a command could not be started: 127 for one that is not there,
+    126 for one that may not be run."""
+    words = reason.lower()
+    if "not found" in words or "no such file" in words:
+        return 127
+    return 126 if "permission denied" in words else otherwise

@@ -733,6 +733,14 @@ class Health(TaskRequest[Struct]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CheckUser(TaskRequest[str]):
+    """Why no command can be run as `NAME[:GROUP]` in its container; "" if one can."""
+
+    verb = "task.user"
+    user: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Sizes(NodeRequest[dict[str, int]]):
     """Bytes that each container has written, by its task's id."""
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,12 +17,16 @@ from engine_api.containers.view import Container
 from engine_api.deeds import in_container
 from engine_api.streams import Connection
 from engine_api.structs.fields import as_bool, as_int, as_list, as_object, as_text, as_texts
+from pyswarm import nodes
 from pyswarm.api import FOLLOWED, ExecInputMessage, ExecStart
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.container_state import not_started
 from pyswarm.detaching import DETACH_KEYS, Keys
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.node_commands import CheckUser
+from pyswarm.objects import Task
 from pyswarm.session import Session
 
 KEPT = 1_000
@@ -75,6 +79,12 @@ class Execs:
         if work.done():
             work.result()
 
+    def in_container(self, id: str) -> list[str]:
+        """Those that have not ended."""
+        return [
+            each.id for each in self._known.values() if each.container.id == id and each.exit_code is None
+        ]
+
     def get(self, id: str) -> Exec:
         found = self._known.get(id)
         if found is None:
@@ -107,12 +117,21 @@ async def create(call: Call) -> web.Response:
         rows=size[0],
         cols=size[1],
     )
+    if start.user and (problem := await _user_problem(call.client, task, start.user)):
+        raise Invalid(problem)
     keys = as_text(body.get("DetachKeys"), "DetachKeys")
     Keys(keys or DETACH_KEYS)
     streams = [name for name, key in _ATTACHED.items() if as_bool(body.get(key), key)]
     made = call.request.app[KEY].add(container, start, keys, streams)
     in_container(call, container, f"exec_create: {_told(argv)}", execID=made.id)
     return answer({"Id": made.id}, 201)
+
+
+async def _user_problem(client: Client, task: Task, user: str) -> str:
+    """An older agent does not say: it refuses the command when that is started."""
+    with suppress(PyswarmError):
+        return await nodes.ask(client, CheckUser(task=task.id, user=user), node=task.node_id)
+    return ""
 
 
 def _told(argv: Sequence[str]) -> str:
@@ -177,6 +196,9 @@ async def _left_alone(client: Client, asked: Exec, begun: asyncio.Event) -> None
                 if message.kind == "exit":
                     asked.exit_code = int(message.data or b"0")
                     return
+    except Invalid as error:
+        asked.exit_code = not_started(str(error))
+        raise
     finally:
         asked.running = False
 

@@ -1,4 +1,4 @@
-"""Looking at a container: inspect, logs, figures, processes."""
+"""Looking at a container: its image, logs, figures, processes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 
 from aiohttp import web
 
-from engine_api import lasting, logs, versions
+from engine_api import lasting, logs
 from engine_api.call import Call, Route, answer, begun, refusal
 from engine_api.containers import view
 from engine_api.containers.followers import following
@@ -24,11 +24,11 @@ from engine_api.structs.fields import Json
 from pyswarm import nodes
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import Client, whole_lines
-from pyswarm.concurrency import beside, both, until_first
+from pyswarm.concurrency import beside, until_first
 from pyswarm.container_state import LIVE
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.log_position import Position
-from pyswarm.node_commands import Changes, Health, InspectImage, Sizes, Stats, Top
+from pyswarm.node_commands import Changes, InspectImage, Stats, Top
 from pyswarm.objects import ContainerStats, Node, Service, Task
 from pyswarm.references import parse, tagged
 from pyswarm.tasks import last_made
@@ -85,7 +85,7 @@ async def image_of(client: Client, container: Container) -> Json:
     return {}
 
 
-# ------------------------------------------------------------------------------------------- inspect
+# ------------------------------------------------------------------------------------------- images
 
 
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
@@ -114,25 +114,6 @@ async def _known(client: Client, image: str, node: str = "") -> Json:
             kept[image] = found
         return found
     return {}
-
-
-async def inspect(call: Call) -> web.Response:
-    container, known = await both(find(call.client, call.part("id")), call.client.networks())
-    image = await image_of(call.client, container)
-    shown = view.inspect(container, {each.id: each for each in known}, image)
-    shown = dict(view.with_places(shown, call.backend.config.state_dir))
-    if versions.asked(call.request.path) < (1, 45):
-        settings = shown["NetworkSettings"]
-        settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
-    if call.flag("size"):
-        written = (await nodes.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
-        shown |= {"SizeRw": written, "SizeRootFs": written + image.get("Size", 0)}
-    if container.running and container.task is not None and "Health" in shown["State"]:
-        with suppress(PyswarmError):
-            shown["State"]["Health"] |= await nodes.ask(
-                call.client, Health(task=container.task.id), node=container.node
-            )
-    return answer(shown)
 
 
 # ------------------------------------------------------------------------------------------- logs
@@ -267,7 +248,6 @@ async def changes(call: Call) -> web.Response:
 
 
 ROUTES = (
-    Route("GET", "/containers/{id}/json", inspect),
     Route("GET", "/containers/{id}/logs", show_logs),
     Route("GET", "/containers/{id}/stats", stats),
     Route("GET", "/containers/{id}/top", top),

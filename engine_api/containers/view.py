@@ -17,7 +17,7 @@ from engine_api.structs.fields import Json
 from pyswarm import container_state, human, nodes
 from pyswarm.clock import rfc3339
 from pyswarm.container_filters import Traits, meshed
-from pyswarm.container_state import State
+from pyswarm.container_state import State, not_started
 from pyswarm.labels import of_container
 from pyswarm.node_commands import ContainerReference
 from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service, Task, TaskStatus, terminal
@@ -459,16 +459,9 @@ def exit_code(status: TaskStatus) -> int:
     """What the container ended with; 0 while it runs. One that could not be started has docker's code for that."""
     if status.exit_code is not None:
         return status.exit_code
-    return not_started(status.err) if terminal(status.state) and status.err and not status.started_at else 0
-
-
-def not_started(reason: str) -> int:
-    """docker's exit code for a container that could not be started: 127 for a command that is not there, 126 for one
-    that cannot be run, 128 for all else."""
-    words = reason.lower()
-    if "not found" in words or "no such file" in words:
-        return 127
-    return 126 if "permission denied" in words else 128
+    return (
+        not_started(status.err, 128) if terminal(status.state) and status.err and not status.started_at else 0
+    )
 
 
 # ------------------------------------------------------------------------------------------- what it uses

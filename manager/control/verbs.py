@@ -106,7 +106,7 @@ RULES: Mapping[str, Rule] = {
     **dict.fromkeys(
         ("task.kill", "task.restart", "task.pause", "task.resize", "task.stopping"), _task("operator")
     ),
-    **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes"), _inside),
+    **dict.fromkeys(("task.stat", "task.read", "task.write", "task.changes", "task.user"), _inside),
 }
 
 

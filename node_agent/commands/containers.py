@@ -44,6 +44,7 @@ class ContainerCommands:
             **on(ask.Resize, self._resize),
             **on(ask.Stats, self._stats),
             **on(ask.Health, self._health),
+            **on(ask.CheckUser, self._user),
             **on(ask.Sizes, self._sizes),
             **on(ask.Top, self._top),
             **on(ask.StatFile, self._stat),
@@ -85,6 +86,9 @@ class ContainerCommands:
 
     async def _health(self, asked: ask.Health, exchange: Exchange) -> ask.Struct:
         return dict(self._containers.health(asked.task))
+
+    async def _user(self, asked: ask.CheckUser, exchange: Exchange) -> str:
+        return self._containers.user_problem(asked.task, asked.user)
 
     async def _top(self, asked: ask.Top, exchange: Exchange) -> Any:
         if asked.args:

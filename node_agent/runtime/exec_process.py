@@ -38,8 +38,7 @@ def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> J
 
 
 def _user(pid: int, text: str) -> Json:
-    root = f"/proc/{pid}/root"
-    user = users.resolve(text, users.read_inside(root, "etc/passwd"), users.read_inside(root, "etc/group"))
+    user = users.of_process(pid, text)
     return {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)}
 
 

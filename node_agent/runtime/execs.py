@@ -25,6 +25,8 @@ from node_agent.ports import ExecEvent, ExecInput
 from node_agent.runtime.processes import writable
 from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import beside, first_result
+from pyswarm.container_state import not_started
+from pyswarm.errors import Invalid
 
 _CHUNK = 1 << 16
 _MOST_QUEUED = 32
@@ -198,6 +200,10 @@ class Exec:
             while self.goes_on and not self._command.pidfile.exists():
                 await first_result(self._next(), asyncio.sleep(_START_LOOK))
             if self._followed:
+                if not self.goes_on:
+                    await self._end()
+                    if self._not_started():
+                        raise Invalid(self._head.decode(errors="replace").strip())
                 yield "stdout", b""  # it has begun
                 await self._end()
             yield "exit", str(self.code()).encode()
@@ -291,9 +297,11 @@ class Exec:
         status = self._process.returncode or 0
         if status < 0:
             return 128 - status
-        if status and not self._command.pidfile.exists():
-            return not_started(bytes(self._head).decode(errors="replace"))
-        return status
+        return not_started(self._head.decode(errors="replace")) if self._not_started() else status
+
+    def _not_started(self) -> bool:
+        """By the runtime's own code of failure: the pid file alone may be gone with a container that was killed."""
+        return self._process.returncode in (1, 255) and not self._command.pidfile.exists()
 
     # ------------------------------------------------------------------------------------ ending
 
@@ -324,12 +332,6 @@ class Exec:
             os.close(self._pidfd)
             self._pidfd = -1
         self._command.pidfile.unlink(missing_ok=True)
-
-
-def not_started(words: str) -> int:
-    """The shell's exit code for the runtime's reason why a command could not be started."""
-    missing = "not found" in words or "no such file or directory" in words.lower()
-    return 127 if missing else 126
 
 
 def _resize(descriptor: int, rows: int, cols: int) -> None:

@@ -26,7 +26,7 @@ def resolve(text: str, passwd: str, group: str) -> User:
     name, separator, group_name = text.partition(":")
     entry = _passwd_entry(name, passwd)
     if entry is None and not name.isdecimal():
-        raise Invalid(f"user: there is no user {name!r} in the container's /etc/passwd")
+        raise Invalid(f"unable to find user {name}: no matching entries in passwd file")
     login, uid, gid = entry or ("", int(name), 0)
     if separator and group_name:
         return User(uid, _gid(group_name, group))
@@ -56,7 +56,7 @@ def _gid(name: str, group: str) -> int:
             return int(fields[2])
     if name.isdecimal():
         return int(name)
-    raise Invalid(f"user: there is no group {name!r} in the container's /etc/group")
+    raise Invalid(f"unable to find group {name}: no matching entries in group file")
 
 
 def _groups(group: str) -> list[tuple[list[str], int]]:
@@ -67,6 +67,12 @@ def _groups(group: str) -> list[tuple[list[str], int]]:
         if len(fields) >= 4 and fields[2].isdecimal():
             result.append((fields[3].split(","), int(fields[2])))
     return result
+
+
+def of_process(pid: int, text: str) -> User:
+    """`resolve` by the files of the container in which a process runs."""
+    root = f"/proc/{pid}/root"
+    return resolve(text, read_inside(root, "etc/passwd"), read_inside(root, "etc/group"))
 
 
 def read_inside(root: str, path: str) -> str:

@@ -70,7 +70,7 @@ async def test_environment_user_directory(runtime: Conmon, make: Make) -> None:
     assert (code, out) == (0, b"1000\n1001\n1001 2000\n/tmp\n1 2 3 /tmp\nCapEff:\t0000000000000000\n")
     code, out, _ = await execute(runtime, task_id, shell("id -u; id -g", user="12:extra"))
     assert out == b"12\n2000\n"
-    with pytest.raises(Invalid, match="no user 'nobody'"):
+    with pytest.raises(Invalid, match="unable to find user nobody"):
         await runtime.exec(task_id, shell("true", user="nobody"), given())
 
 
@@ -81,7 +81,7 @@ async def test_users_cannot_be_read_outside_of_the_root(
     (rootfs / "etc/passwd").unlink()
     (rootfs / "etc/passwd").symlink_to(scratch / "passwd")
     task_id = await run(runtime, make())
-    with pytest.raises(Invalid, match="no user 'evil'"):
+    with pytest.raises(Invalid, match="unable to find user evil"):
         await runtime.exec(task_id, shell("true", user="evil"), given())
 
 

@@ -33,7 +33,7 @@ def test_resolve(text: str, user: User) -> None:
 
 @pytest.mark.parametrize("text", ["nobody", "app:none", ":"])
 def test_unknown_names(text: str) -> None:
-    with pytest.raises(Invalid, match="user"):
+    with pytest.raises(Invalid, match=r"unable to find (user|group) "):
         resolve(text, PASSWD, GROUP)
 
 

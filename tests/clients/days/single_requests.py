@@ -357,6 +357,25 @@ def platforms():
     api.remove_image(far)
 
 
+def execs():
+    one = started()
+    for words, user in (
+        ("unable to find user nosuch", "nosuch"),
+        ("unable to find group nosuch", "7:nosuch"),
+    ):
+        told(words, ask("POST", f"/containers/{one}/exec", {"Cmd": ["true"], "User": user}))
+    missing = api.exec_create(one, "nosuch")["Id"]
+    told("executable file not found", ask("POST", f"/exec/{missing}/start", {"Detach": True}))
+    say("not started", of(api.exec_inspect(missing), "Running ExitCode"))
+    api.exec_start(api.exec_create(one, "true"))
+    waiting, running = (api.exec_create(one, "sleep 600")["Id"] for _ in range(2))
+    api.exec_start(running, detach=True)
+    say("not ended", soon(lambda: set(shown(one)["ExecIDs"] or ()) == {waiting, running}))
+    api.kill(one)
+    soon(lambda: not api.exec_inspect(running)["Running"])
+    say("killed with its container", of(api.exec_inspect(running), "Running ExitCode"))
+
+
 if __name__ == "__main__":
     for part in (
         mistakes,
@@ -370,6 +389,7 @@ if __name__ == "__main__":
         images,
         dockerfiles,
         platforms,
+        execs,
     ):
         print(f"\n## {part.__name__}")
         part()

@@ -1,0 +1,39 @@
+"""`docker inspect` of a container: what the managers, its node and this process know of it."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from aiohttp import web
+
+from engine_api import versions
+from engine_api.call import Call, Route, answer
+from engine_api.containers import execs, view
+from engine_api.containers.look import find, image_of
+from pyswarm import nodes
+from pyswarm.concurrency import both
+from pyswarm.errors import PyswarmError
+from pyswarm.node_commands import Health, Sizes
+
+
+async def inspect(call: Call) -> web.Response:
+    container, known = await both(find(call.client, call.part("id")), call.client.networks())
+    image = await image_of(call.client, container)
+    shown = view.inspect(container, {each.id: each for each in known}, image)
+    shown = dict(view.with_places(shown, call.backend.config.state_dir))
+    shown["ExecIDs"] = call.request.app[execs.KEY].in_container(container.id) or None
+    if versions.asked(call.request.path) < (1, 45):
+        settings = shown["NetworkSettings"]
+        settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
+    if call.flag("size"):
+        written = (await nodes.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
+        shown |= {"SizeRw": written, "SizeRootFs": written + image.get("Size", 0)}
+    if container.running and container.task is not None and "Health" in shown["State"]:
+        with suppress(PyswarmError):
+            shown["State"]["Health"] |= await nodes.ask(
+                call.client, Health(task=container.task.id), node=container.node
+            )
+    return answer(shown)
+
+
+ROUTES = (Route("GET", "/containers/{id}/json", inspect),)
