@@ -309,6 +309,8 @@ class Exec:
         """End what still runs of the command, inside and outside."""
         if self._process.returncode is not None:
             return
+        # Else it might start the command between the look at its children and its own end.
+        self._process.send_signal(signal.SIGSTOP)
         for leader in self._leaders():
             kill_session(leader, self._command.processes, self._process.pid)
         self._process.kill()

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import time
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 import pytest
 
 from node_agent.ports import ExecEvent, ExecInput, ExecRequest
-from node_agent.runtime import cgroups
+from node_agent.runtime import cgroups, execs
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import Invalid, NotFound
 from tests.integration import containers
@@ -197,7 +198,11 @@ async def test_cancelling_kills_everything_of_it(runtime: Conmon, make: Make, tt
     assert not list((make.paths.task_run(task_id) / "bundle").glob("exec-*"))
 
 
-async def test_cancelled_while_it_starts(runtime: Conmon, make: Make) -> None:
+@pytest.mark.parametrize("held_up", [0.0, 0.15])
+async def test_cancelled_while_it_starts(runtime: Conmon, make: Make, monkeypatch, held_up: float) -> None:
+    """Also by an agent that is held up between its look at the runtime's children and its signals."""
+    look = execs.Exec._leaders
+    monkeypatch.setattr(execs.Exec, "_leaders", lambda self: (look(self), time.sleep(held_up))[0])
     task_id = await run(runtime, make())
     before = inside(runtime, make, task_id)
     for step in range(10):
