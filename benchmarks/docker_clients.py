@@ -1,7 +1,7 @@
 """What docker's command line takes here, beside a real dockerd on the same machine: `make bench-docker`.
 
 `python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines are up at the same time, with the
-same image and as many containers and services. Each command is given to one and then to the other, `--rounds` times;
+same image and as many containers and services. Each command is given to both, `--rounds` times, each in turn first;
 what counts is the ratio of the medians. Beside it stands the CPU time of the engines' processes, which other work on
 the machine does not change. The client itself takes as long with both, and is in the times.
 
@@ -184,8 +184,8 @@ def main() -> None:
         _settled(sides)
         print(f"{'ms':<28}{'dockerd':>9}{'pyswarm':>9}{'ratio':>8}    CPU {'dockerd':>9}{'pyswarm':>9}")
         for name in wanted:
-            for _ in range(min(7, asked.rounds) if name.startswith(SLOW) else asked.rounds):
-                for side in sides:
+            for turn in range(min(7, asked.rounds) if name.startswith(SLOW) else asked.rounds):
+                for side in sides[:: -1 if turn % 2 else 1]:
                     side.measure(name, WORK[name])
             _show(name, *sides)
 

@@ -129,7 +129,8 @@ async def _answered(request: web.Request, handler: Next) -> web.StreamResponse:
     if request.transport is not None:
         request.app[HEARD].add(request.transport)
     try:
-        caller(request)
+        if request.get_extra_info("ssl_object") is not None:
+            caller(request)  # refuses a node's certificate, whatever the route
         wrong = versions.refused(request.path)
         return refusal(400, wrong) if wrong else await handler(request)
     except PyswarmError as error:
