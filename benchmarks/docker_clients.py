@@ -2,8 +2,9 @@
 
 `python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines are up at the same time, with the
 same image and as many containers and services. Each command is given to both, `--rounds` times, each in turn first;
-what counts is the ratio of the medians. Beside it stands the CPU time of the engines' processes, which other work on
-the machine does not change. The client itself takes as long with both, and is in the times.
+what counts is the median of the ratios within a round, in which the machine is about as busy for both. Beside it
+stands the CPU time of the engines' processes, which other work on the machine does not change. The client itself
+takes as long with both, and is in the times.
 
 dockerd comes as a Debian package and is not installed; it needs iptables.
 """
@@ -20,6 +21,8 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import cached_property
+from operator import truediv
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
@@ -52,11 +55,15 @@ class Side:
     cpu: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
     number: int = 0
 
+    @cached_property
+    def _environment(self) -> Mapping[str, str]:
+        return environment(self.engine, self.directory)
+
     def __call__(self, *arguments: str) -> None:
         """`docker ARGUMENTS`"""
         subprocess.run(
             ["docker", *arguments],
-            env=environment(self.engine, self.directory),
+            env=self._environment,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
@@ -124,7 +131,7 @@ WORK: Mapping[str, Callable[[Side], None]] = {
     "logs, 100 MiB": _logged,
     "build": _build(),
 }
-SLOW = ("cp", "logs")
+SLOW = ("cp", "logs", "build")
 """What is done seven times at most."""
 
 
@@ -218,7 +225,8 @@ def _side(name: str, engine: Engine, place: Path, mark: str) -> Side:
 def _show(name: str, there: Side, here: Side) -> None:
     theirs, ours = (1000 * statistics.median(side.seconds[name]) for side in (there, here))
     used = [1000 * statistics.mean(side.cpu[name]) for side in (there, here)]
-    figures = f"{theirs:>9.0f}{ours:>9.0f}{ours / theirs:>8.2f}        {used[0]:>9.0f}{used[1]:>9.0f}"
+    ratio = statistics.median(map(truediv, here.seconds[name], there.seconds[name]))
+    figures = f"{theirs:>9.0f}{ours:>9.0f}{ratio:>8.2f}        {used[0]:>9.0f}{used[1]:>9.0f}"
     print(f"{name:<28}{figures}", flush=True)
 
 
