@@ -3,15 +3,20 @@ container's Config, HostConfig and endpoints."""
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, find, given, settings
 from hypothesis import strategies as st
+from hypothesis.errors import NoSuchExample
 
 from engine_api.containers import asked, host_config, view
 from engine_api.containers.view import Container
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
+from pyswarm.specs import ServiceSpec
+from pyswarm.validate import service_problems
+from tests.unit.docker_forms import FORMS
 
 WORD = st.text("abcxyz019-", min_size=1, max_size=8).map(lambda text: f"w{text}")
 WORDS = st.lists(WORD, min_size=1, max_size=3, unique=True)
@@ -176,3 +181,45 @@ def test_what_goes_in_comes_back(
     if host.get("NetworkMode") not in ("host", "none"):
         place = shown["NetworkSettings"]["Networks"]["front"]
         assert {name: place[name] for name in endpoint} == endpoint
+
+
+# ------------------------------------------------------------------------------ what the documentation says of each
+
+PAGE = Path(__file__).parents[2] / "docs" / "docker.md"
+BY_FORM = {"s": st.just("x"), "i": st.just(7), "b": YES, "[s]": WORDS}
+SPECIAL = {
+    **dict.fromkeys(("Memory", "MemoryReservation", "NanoCpus"), st.just(1 << 30)),
+    "LogConfig": st.just({"Type": "local"}),
+    "VolumeDriver": st.just("local"),
+}
+"""Values that are accepted by themselves."""
+ELSEWHERE = ("ExposedPorts",)
+"""Takes effect together with another field."""
+
+
+def _outcome(name: str, form: str, *, host: bool) -> str:
+    """Whether some value of the field changes what the container's node is told."""
+    values = {name: BY_FORM.get(form), **(HOST if host else CONFIG), **SPECIAL}[name]
+
+    def spec(fields: dict[str, Any]) -> ServiceSpec:
+        body = {"Image": "web", **({"HostConfig": fields} if host else fields)}
+        return host_config.service_spec("c", body, "n1", {"ExposedPorts": {"80/tcp": {}}})
+
+    try:
+        value = find(
+            values, lambda value: spec({name: value}) != spec({}), settings=settings(max_examples=20)
+        )
+    except NoSuchExample:
+        return "take effect" if name in ELSEWHERE else "are only shown by `inspect`"
+    return "are refused" if service_problems(spec({name: value})) else "take effect"
+
+
+def test_the_documentation_says_which_fields_take_effect() -> None:
+    names: dict[str, list[str]] = {}
+    for struct in ("ContainerConfig", "HostConfig"):
+        for name, (form, _) in FORMS[struct].items():
+            names.setdefault(_outcome(name, form, host=struct == "HostConfig"), []).append(name)
+    table = "\n".join(
+        f"| {outcome} | {', '.join(sorted(names[outcome]))} |" for outcome in sorted(names, reverse=True)
+    )
+    assert table in PAGE.read_text(), f"write into {PAGE.name}:\n{table}"
