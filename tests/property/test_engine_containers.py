@@ -6,7 +6,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from hypothesis import HealthCheck, find, given, settings
+from hypothesis import HealthCheck, Phase, find, given, settings
 from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
@@ -177,7 +177,10 @@ def test_what_goes_in_comes_back(
         held = {key: found[key] for key in value} if isinstance(value, dict) else found
         assert held == value, name
     for name, value in host.items():
-        assert shown["HostConfig"][name] == value, name
+        # As with dockerd, `default` is shown by the name of the network that it has become.
+        assert shown["HostConfig"][name] == (
+            "front" if (name, value) == ("NetworkMode", "default") else value
+        ), name
     if host.get("NetworkMode") not in ("host", "none"):
         place = shown["NetworkSettings"]["Networks"]["front"]
         assert {name: place[name] for name in endpoint} == endpoint
@@ -207,7 +210,9 @@ def _outcome(name: str, form: str, *, host: bool) -> str:
 
     try:
         value = find(
-            values, lambda value: spec({name: value}) != spec({}), settings=settings(max_examples=20)
+            values,
+            lambda value: spec({name: value}) != spec({}),
+            settings=settings(max_examples=20, derandomize=True, phases=[Phase.generate]),
         )
     except NoSuchExample:
         return "take effect" if name in ELSEWHERE else "are only shown by `inspect`"
