@@ -661,13 +661,13 @@ async def test_users(
 
 
 async def test_unknown_users_and_links_out_of_the_image(storage: Storage, lower: Path) -> None:
-    with pytest.raises(Invalid, match="'nobody'"):
+    with pytest.raises(Invalid, match="unable to find user nobody"):
         await storage.resolve_user(task(user="nobody"), IMAGE, lower)
-    with pytest.raises(Invalid, match="'nogroup'"):
+    with pytest.raises(Invalid, match="unable to find group nogroup"):
         await storage.resolve_user(task(user="app:nogroup"), IMAGE, lower)
     (lower / "etc" / "passwd").unlink()
     (lower / "etc" / "passwd").symlink_to("/etc/passwd")
-    with pytest.raises(Invalid, match="'daemon'"):
+    with pytest.raises(Invalid, match="unable to find user daemon"):
         await storage.resolve_user(task(user="daemon"), IMAGE, lower)
 
 
