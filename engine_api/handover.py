@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import secrets
 import socket
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Awaitable
+from contextlib import asynccontextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -31,15 +31,11 @@ BUFFER = 1 << 20
 async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bool:
     """Answer with an archive. False when the agent has not come with it, and nothing was answered: an older one knows
     messages alone. What fails before the first byte is an error as any other."""
-    async with _listening(call.backend.config.run) as (name, listening):
-        question = nodes.ask(call.client, replace(asked, socket=name))
-        async with beside(question, _accepted(listening)) as (answer, coming):
-            await until_first(answer, coming)
-            if not coming.done():
-                return False
-            with coming.result() as connection:
-                await _send_on(call, response, connection)
-            await answer
+    async with _meeting(call, asked) as (connection, answer):
+        if connection is None:
+            return False
+        await _send_on(call, response, connection)
+        await answer
     await response.prepare(call.request)
     await response.write_eof()
     return True
@@ -57,15 +53,12 @@ async def _send_on(call: Call, response: web.StreamResponse, connection: socket.
 
 async def write(call: Call, asked: WriteFiles) -> bool:
     """Unpack the request's body. False when the agent has not come for it (see `read`), and nothing was read."""
-    async with _listening(call.backend.config.run) as (name, listening):
-        question = nodes.ask(call.client, replace(asked, socket=name))
-        async with beside(question, _accepted(listening)) as (answer, coming):
-            await until_first(answer, coming)
-            if not coming.done():
-                return False
-            with coming.result() as connection, raw_body.lent(call.request) as chunked:
-                async with beside(_feed(call, connection, chunked)):
-                    await answer
+    async with _meeting(call, asked) as (connection, answer):
+        if connection is None:
+            return False
+        with raw_body.lent(call.request) as chunked:
+            async with beside(_feed(call, connection, chunked)):
+                await answer
     return True
 
 
@@ -82,6 +75,19 @@ async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int
                 await loop.sock_sendall(connection, piece)
         finally:
             connection.shutdown(socket.SHUT_WR)
+
+
+@asynccontextmanager
+async def _meeting(
+    call: Call, asked: ReadFiles | WriteFiles
+) -> AsyncGenerator[tuple[socket.socket | None, Awaitable[object]]]:
+    """Ask the agent to come to a socket: its connection, None where it has answered without coming; and its answer."""
+    async with _listening(call.backend.config.run) as (name, listening):
+        question = nodes.ask(call.client, replace(asked, socket=name))
+        async with beside(question, _accepted(listening)) as (answer, coming):
+            await until_first(answer, coming)
+            with coming.result() if coming.done() else nullcontext() as connection:
+                yield connection, answer
 
 
 async def _accepted(listening: socket.socket) -> socket.socket:
