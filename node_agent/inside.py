@@ -66,9 +66,8 @@ def refusal(error: Exception, path: str) -> Refused:
         return error
     if isinstance(error, FileNotFoundError):
         return Refused("NotFound", f"Could not find the file {path} in the container")
-    if (
-        isinstance(error, OSError) and error.errno == errno.EROFS
-    ):  # of writing, so behind the container's root
+    if isinstance(error, OSError) and error.errno == errno.EROFS:
+        # Only writing meets it, so this is behind the container's root.
         own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
         return Refused("Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only")
     return Refused("Invalid", f"{path}: {error}")
@@ -268,11 +267,8 @@ def main(arguments: Sequence[str]) -> int:
             read(path, sys.stdout.buffer)
         elif verb == "write":
             how = arguments[3:]
-            with (
-                handed_over(socket.socket(fileno=0))
-                if "handed-over" in how
-                else nullcontext(sys.stdin.buffer) as source
-            ):
+            handed = "handed-over" in how
+            with handed_over(socket.socket(fileno=0)) if handed else nullcontext(sys.stdin.buffer) as source:
                 write(path, source, keep="keep" in how, any_kind="any-kind" in how)
         else:
             sys.stdout.write(json.dumps(processes()))

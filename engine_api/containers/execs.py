@@ -79,8 +79,8 @@ class Execs:
         if work.done():
             work.result()
 
-    def in_container(self, id: str) -> list[str]:
-        """Those that have not ended."""
+    def unended(self, id: str) -> list[str]:
+        """Of the container with this id."""
         return [
             each.id for each in self._known.values() if each.container.id == id and each.exit_code is None
         ]

@@ -21,7 +21,7 @@ async def inspect(call: Call) -> web.Response:
     image = await image_of(call.client, container)
     shown = view.inspect(container, {each.id: each for each in known}, image)
     shown = dict(view.with_places(shown, call.backend.config.state_dir))
-    shown["ExecIDs"] = call.request.app[execs.KEY].in_container(container.id) or None
+    shown["ExecIDs"] = call.request.app[execs.KEY].unended(container.id) or None
     if versions.asked(call.request.path) < (1, 45):
         settings = shown["NetworkSettings"]
         settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
