@@ -55,7 +55,7 @@ from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.counts import ServiceCounts, counts_of
-from pyswarm.errors import Invalid, PermissionDenied, Unavailable
+from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -87,6 +87,9 @@ if TYPE_CHECKING:
     from pyswarm.rpc import TLS, Peer, Stub
 
 ObjectT = TypeVar("ObjectT", bound=Object)
+
+WRITE_CHANCES = 100
+"""How often a write is tried that others keep coming before."""
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec | NodeSpec | ClusterSpec
 
 _BOX: Mapping[type, str] = {
@@ -278,35 +281,75 @@ class Client:
         resolve_image: str = "always",
         previous_login: bool = False,
     ) -> Object:
-        """Write `spec` over `obj` as it was read: Conflict if it was changed since."""
+        """Write `spec` over that of `obj`: Conflict if somebody has written another one since it was read."""
         request = UpdateRequest(
             kind=_KIND[type(obj)],
             id=obj.id,
-            version=obj.meta.version,
             spec=box(spec),
             force=force,
             resolve_image=resolve_image,
             previous_login=previous_login,
         )
-        return unbox(await self._stub.unary("Control.Update", request, timeout=120))
+        return await self._write_over(obj, request, "spec")
+
+    async def amend(
+        self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
+    ) -> Service:
+        """Write a `change` of the spec, whatever others have made of it since it was read. The image stays pinned as
+        it is."""
+
+        def request(now: Service) -> UpdateRequest:
+            return UpdateRequest(
+                kind="service",
+                id=now.id,
+                version=now.meta.version,
+                spec=box(change(now.spec)),
+                force=force,
+                resolve_image="never",
+            )
+
+        return await self._write(service, request)
 
     async def rollback(self, service: Service) -> Service:
         """Go back to the previous spec; Invalid when there is none."""
-        request = UpdateRequest(kind="service", id=service.id, version=service.meta.version, rollback=True)
-        return cast("Service", unbox(await self._stub.unary("Control.Update", request)))
+        request = UpdateRequest(kind="service", id=service.id, rollback=True)
+        return await self._write_over(service, request, "spec", "previous_spec")
 
     async def move(self, volume: Volume, node: str) -> Volume:
         """Let the volume move to the node (name or id), with its data: `Volume.move` tells how far it is."""
-        request = UpdateRequest(
-            kind="volume", id=volume.id, version=volume.meta.version, node=node, move=True
-        )
-        return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
+        request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
+        return await self._write_over(volume, request, "node_id", "move")
 
     async def bind(self, volume: Volume, node: str) -> Volume:
         """Say that the volume's data is on the node (name or id; "" for any): its tasks run there, and leave
         other nodes. Nothing is copied."""
-        request = UpdateRequest(kind="volume", id=volume.id, version=volume.meta.version, node=node)
-        return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
+        request = UpdateRequest(kind="volume", id=volume.id, node=node)
+        return await self._write_over(volume, request, "node_id", "move")
+
+    async def _write_over(self, read: ObjectT, request: UpdateRequest, *decisive: str) -> ObjectT:
+        """Conflict only where one of the `decisive` fields is not as it was `read`. An object's version also grows with
+        all that managers note of it: a node's health, the progress of an update, a volume's copies."""
+
+        def over(now: ObjectT) -> UpdateRequest:
+            same = all(getattr(now, name) == getattr(read, name) for name in decisive)
+            return replace(request, version=(now if same else read).meta.version)
+
+        return await self._write(read, over)
+
+    async def _write(self, obj: ObjectT, request: Callable[[ObjectT], UpdateRequest]) -> ObjectT:
+        """Send the request for the object, and again for a newer version that came before it."""
+        chances = WRITE_CHANCES
+        while True:
+            try:
+                return cast(
+                    "ObjectT", unbox(await self._stub.unary("Control.Update", request(obj), timeout=120))
+                )
+            except Conflict:
+                newer = await self.get(type(obj), obj.id)
+                chances -= 1
+                if newer.meta.version == obj.meta.version or not chances:
+                    raise
+                obj = newer
 
     async def back_up(self, volume: Volume) -> Volume:
         """Have a backup made: `Volume.backups` tells what became of it."""

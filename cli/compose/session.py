@@ -15,7 +15,7 @@ import click
 from cli.app import App, current_app, warn
 from cli.compose.files import Sources, explained, settings, show_warnings, warnings_of
 from cli.lazy import GoCommand
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import Invalid, NotFound
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -69,10 +69,6 @@ def say(kind: str, name: str, what: str) -> None:
     click.echo(f"{prefix} {kind} {name}  {what}", err=True)
 
 
-_CHANCES = 5
-"""How often a change is tried that others came before."""
-
-
 @dataclass(slots=True)
 class Scope:
     """The project that a command is about."""
@@ -113,20 +109,9 @@ class Scope:
     async def amend(
         self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
     ) -> None:
-        """Write a change of a service's spec, over what the managers have noted of it meanwhile too. Nothing is
-        written when nothing changes, unless it is `force`d. Raises Conflict when others keep changing it."""
-        for chance in range(_CHANCES, 0, -1):
-            spec = change(service.spec)
-            if spec == service.spec and not force:
-                return
-            try:
-                await self.client.update(service, spec, force=force, resolve_image="never")
-            except Conflict:
-                if chance == 1:
-                    raise
-                service = await self.client.get(type(service), service.id)
-                continue
-            return
+        """Write a change of a service's spec; not where nothing changes, unless it is `force`d."""
+        if force or change(service.spec) != service.spec:
+            await self.client.amend(service, change, force=force)
 
     def loaded(self) -> Project:
         """The project's files. Raises Invalid when there are none."""

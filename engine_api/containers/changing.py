@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from engine_api.containers.view import Container
-from pyswarm.client import Client
 from pyswarm.errors import Conflict
 from pyswarm.objects import Service
-from pyswarm.specs import ServiceSpec
 
 
 def by_hand(container: Container, way_out: str) -> Service:
@@ -28,19 +24,3 @@ def changeable(container: Container, way_out: str) -> Service:
             f"container {container.name} was started by an earlier release: stop and start it first"
         )
     return by_hand(container, way_out)
-
-
-async def change(
-    client: Client, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
-) -> Service:
-    """Write a changed spec, again should somebody else have written meanwhile."""
-    while True:
-        try:
-            changed = await client.update(service, change(service.spec), force=force, resolve_image="never")
-            assert isinstance(changed, Service), "the manager answers with what it changed"
-            return changed
-        except Conflict:
-            newer = await client.get(Service, service.id)
-            if newer.meta.version == service.meta.version:
-                raise
-            service = newer

@@ -16,7 +16,7 @@ from aiohttp import web
 from engine_api.call import Call, Route, answer, begun, done
 from engine_api.containers import asked, host_config, naming, refusals
 from engine_api.containers.attach import KEY as ATTACHED
-from engine_api.containers.changing import by_hand, change, changeable
+from engine_api.containers.changing import by_hand, changeable
 from engine_api.containers.followers import served
 from engine_api.containers.look import find, live, refreshed
 from engine_api.containers.view import Container, containers, exit_code
@@ -82,7 +82,7 @@ async def begin(call: Call, container: Container, service: Service) -> None:
         inner = replace(spec.task.container, attach_first=first)
         return replace(spec, stopped=False, task=replace(spec.task, container=inner))
 
-    changed = await change(call.client, service, starting, force=container.task is not None)
+    changed = await call.client.amend(service, starting, force=container.task is not None)
     try:
         await started(call.client, changed, container.task)
     except NotStarted:
@@ -90,7 +90,7 @@ async def begin(call: Call, container: Container, service: Service) -> None:
             if container.auto_remove:
                 await discard(call.client, await refreshed(call.client, changed), changed, volumes=True)
             else:
-                await change(call.client, changed, _stopped)
+                await call.client.amend(changed, _stopped)
         raise
 
 
@@ -138,7 +138,7 @@ async def _until_removed(client: Client, container: Container, service: Service)
 async def stop(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
     if container.state == "restarting" and container.service is not None:
-        await change(call.client, container.service, _stopped)
+        await call.client.amend(container.service, _stopped)
         return done(204)
     if not container.running:
         return done(304)
@@ -175,7 +175,7 @@ async def _stop(client: Client, container: Container, grace: float | None, how: 
             if container.task is not None and (how or grace is not None):
                 asked = StopLike(task=container.task.id, signal=how, timeout=grace)
                 await nodes.ask(client, asked, node=container.node)
-            await change(client, container.service, _stopped)
+            await client.amend(container.service, _stopped)
         else:
             await signal(client, container, how or container.spec.container.stop_signal or "SIGTERM")
             own = container.spec.container.stop_grace_period
@@ -213,7 +213,7 @@ async def kill(call: Call) -> web.Response:
         await signal(call.client, container, name)
         if container.service is not None and container.spec.restart.condition != "none":
             # docker does not restart what was killed by hand
-            await change(call.client, container.service, _stopped)
+            await call.client.amend(container.service, _stopped)
         await until_first(ended, timeout=PATIENCE)
     await discard_if_over(call.client, container)
     return done(204)
@@ -265,7 +265,7 @@ async def rename(call: Call) -> web.Response:
     naming.check(name)
     service = by_hand(container, "it is called after its service")
     async with naming.taking(call.client, name):
-        await change(call.client, service, lambda spec: replace(spec, name=name))
+        await call.client.amend(service, lambda spec: replace(spec, name=name))
     return done(204)
 
 
@@ -288,7 +288,7 @@ async def unlink(call: Call) -> web.Response:
         rest = asked.without(spec.asked, ("Links",))
         return replace(spec, asked=rest, task=replace(spec.task, container=inner))
 
-    await change(call.client, service, without)
+    await call.client.amend(service, without)
     return done(204)
 
 
@@ -370,7 +370,7 @@ async def update(call: Call) -> web.Response:
     if container.running:
         running = replace(container, service=replace(service, spec=changed(service.spec)))
         await nodes.ask(call.client, UpdateContainer(**running.reference()), node=container.node)
-    await change(call.client, service, changed)
+    await call.client.amend(service, changed)
     in_container(call, container, "update")
     return answer({"Warnings": []})
 

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from engine_api.call import Call, Route, done
 from engine_api.containers import asked, host_config
-from engine_api.containers.changing import change, changeable
+from engine_api.containers.changing import changeable
 from engine_api.containers.create import linked
 from engine_api.containers.look import find
 from engine_api.containers.view import Container, network_mode
@@ -116,7 +116,7 @@ async def _attach(
             more = asked.updated(more, {"NetworkMode": usual}, {})
         return replace(spec, asked=more, task=replace(spec.task, networks=networks, container=inner))
 
-    now = await change(call.client, service, changed)
+    now = await call.client.amend(service, changed)
     if container.running:
         networks = tuple(each.target for each in now.spec.task.networks)
         question = AwaitNetworks(container=container.id, networks=networks)
@@ -124,7 +124,7 @@ async def _attach(
             await nodes.ask(call.client, question, node=container.node)
         except PyswarmError:
             before = service.spec.task
-            await change(call.client, now, lambda spec: replace(spec, task=before))
+            await call.client.amend(now, lambda spec: replace(spec, task=before))
             raise
     return done()
 

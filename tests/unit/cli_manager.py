@@ -191,11 +191,15 @@ class CliManager:
 
     def report(self, task: Task, status: TaskStatus) -> None:
         """What the task's agent reports."""
+        self.note(task, status=status)
+
+    def note(self, obj: Object, **fields: Any) -> None:
+        """What the managers write down of an object, if it is still there."""
 
         def mutation(tx: Transaction) -> None:
-            current = tx.view.get(Task, task.id)
+            current = tx.view.get(type(obj), obj.id)
             if current is not None:
-                tx.put(replace(current, status=status))
+                tx.put(replace(current, **fields))
 
         self._call(mutation)
 

@@ -1,0 +1,106 @@
+"""What was read is written over, whatever the managers have noted of it since; what others have decided is not."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.client import Client
+from pyswarm.errors import Conflict
+from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Service, Volume
+from pyswarm.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec, VolumeSpec
+from tests.unit.cli_manager import CliManager
+
+
+def web(**labels):
+    return ServiceSpec(name="web", labels=labels, task=TaskSpec(container=ContainerSpec(image="web")))
+
+
+def ready(name):
+    return Node(
+        id=name,
+        spec=NodeSpec(name=name),
+        description=NodeDescription(hostname=name),
+        status=NodeStatus(state=NodeState.READY),
+    )
+
+
+OBJECTS = (
+    Cluster(id="c1"),
+    *map(ready, ("n1", "n2", "n3")),
+    Service(id="s1", spec=web(v="2"), previous_spec=web(v="1")),
+    Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1"),
+)
+
+
+@pytest.fixture
+def manager(tmp_path):
+    with CliManager(tmp_path, objects=OBJECTS) as found:
+        yield found
+
+
+def connect(manager):
+    return Client.local(manager.run_dir / "pyswarm.sock")
+
+
+async def test_a_node_is_promoted_although_it_has_got_a_certificate_since_it_was_read(manager):
+    async with connect(manager) as client:
+        read = await client.get(Node, "n1")
+        manager.note(read, certificate_serial="abc")
+        written = await client.update(read, replace(read.spec, role="manager"))
+        assert (written.spec.role, written.certificate_serial) == ("manager", "abc")
+
+
+async def test_settings_are_written_although_the_root_has_changed_since_they_were_read(manager):
+    async with connect(manager) as client:
+        read = await client.get(Cluster, "")
+        manager.note(read, root_ca=replace(read.root_ca, cert="another"))
+        written = await client.update(read, replace(read.spec, task_history_limit=9))
+        assert written.spec.task_history_limit == 9
+
+
+async def test_a_spec_that_somebody_else_has_written_is_not_written_over(manager):
+    async with connect(manager) as client:
+        read = await client.get(Node, "n1")
+        await client.update(read, replace(read.spec, availability="drain"))
+        with pytest.raises(Conflict, match="changed meanwhile"):
+            await client.update(read, replace(read.spec, role="manager"))
+        assert (await client.get(Node, "n1")).spec == replace(read.spec, availability="drain")
+
+
+async def test_of_two_rollbacks_from_one_reading_the_second_does_not_undo_the_first(manager):
+    async with connect(manager) as client:
+        read = await client.get(Service, "web")
+        manager.note(read, previous_spec_version=7)
+        assert (await client.rollback(read)).spec.labels == {"v": "1"}
+        with pytest.raises(Conflict, match="changed meanwhile"):
+            await client.rollback(read)
+        assert (await client.get(Service, "web")).spec.labels == {"v": "1"}
+
+
+@pytest.mark.parametrize("send", [Client.move, Client.bind])
+async def test_a_volume_is_sent_elsewhere_unless_somebody_else_has_sent_it(manager, send):
+    async with connect(manager) as client:
+        read = await client.get(Volume, "data")
+        manager.note(read, copy_trouble="no room for a copy")
+        sent = await send(client, read, "n2")
+        assert (sent.node_id, sent.move) != (read.node_id, read.move)
+        with pytest.raises(Conflict, match="changed meanwhile"):
+            await send(client, read, "n3")
+
+
+async def test_an_amendment_keeps_what_others_have_written(manager):
+    async with connect(manager) as client:
+        read = await client.get(Service, "web")
+        await client.update(read, web(v="3"), resolve_image="never")
+        written = await client.amend(read, lambda spec: replace(spec, stopped=True))
+        assert (written.spec.labels, written.spec.stopped) == ({"v": "3"}, True)
+
+
+async def test_a_conflict_that_is_not_about_the_version_is_told(manager):
+    async with connect(manager) as client:
+        read = await client.get(Node, "n1")
+        manager.note(read, certificate_serial="abc")
+        with pytest.raises(Conflict, match="n2 already exists"):
+            await client.update(read, replace(read.spec, name="n2"))
