@@ -12,6 +12,7 @@ from hypothesis.internal.conjecture import providers
 
 TESTS = Path(__file__).parent
 ON_THE_MACHINE = (TESTS / "integration", TESTS / "e2e")
+BROKE_OFF = pytest.StashKey[bool]()
 
 settings.register_profile(
     "seeded", derandomize=True, database=None, deadline=None, suppress_health_check=[HealthCheck.too_slow]
@@ -28,6 +29,20 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return True if skipped else None
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--backwards",
+        action="store_true",
+        help="run the last test first: shows those that need another one to have run, and so fail any second try",
+    )
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.getoption("backwards"):
+        items.reverse()
+
+
 def pytest_collection_finish() -> None:
     """What was imported and collected stays: looking through it for garbage takes a tenth of the fast tests."""
     gc.freeze()
@@ -37,6 +52,19 @@ def pytest_collection_finish() -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     if any(item.path.is_relative_to(place) for place in ON_THE_MACHINE):
         item.add_marker(pytest.mark.root)
+
+
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> None:
+    if call.when == "call" and call.excinfo is not None and item.get_closest_marker("root"):
+        item.stash[BROKE_OFF] = not call.excinfo.errisinstance(pytest.skip.Exception)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_teardown(item: pytest.Item) -> None:
+    """A real cluster is in any state after a failed test: it goes, with its logs in that test's report, and the next
+    test gets a new one. pytest has no public way to end a module's fixtures."""
+    if item.stash.get(BROKE_OFF, False):
+        item.session._setupstate.teardown_exact(None)
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:

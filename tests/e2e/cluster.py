@@ -37,7 +37,7 @@ def until(condition: Callable[[], T | None], what: str, seconds: float = DEADLIN
     reason = ""
     while time.monotonic() < end:
         try:
-            value = condition()
+            value, reason = condition(), ""
         except PyswarmError as error:
             value, reason = None, f" ({error})"
         if value:

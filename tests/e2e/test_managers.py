@@ -29,6 +29,8 @@ from tests.e2e.lab_cluster import LabCluster
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
 T = TypeVar("T")
+KNOWN = "from-the-start"
+"""A config that every manager has to know of."""
 
 
 @pytest.fixture(scope="module")
@@ -37,6 +39,7 @@ def swarm() -> Iterator[LabCluster]:
     cluster = LabCluster("m", 3, 1)
     try:
         cluster.init()
+        write(cluster.first, KNOWN)
         cluster.lab.join_all()
         yield cluster
         for machine in cluster.lab.machines:
@@ -298,7 +301,7 @@ def test_a_manager_is_demoted_and_promoted(swarm: LabCluster) -> None:
     until(lambda: _state(first, machine.name) == NodeState.READY, "it is a worker")
     first.pyswarm("node", "promote", machine.name)
     healthy(swarm, "m1", "m2", "m3")
-    until(lambda: "by-m1" in configs(machine), "its manager answers")
+    until(lambda: KNOWN in configs(machine), "its manager answers")
     assert pki.identity(nodeconfig.load(machine.state).cert("node.pem")).role == "manager"
 
 
@@ -330,7 +333,7 @@ def test_a_worker_becomes_a_manager_and_a_worker_again(swarm: LabCluster) -> Non
     worker = swarm.lab.machine("w1")
     others(swarm)[0].pyswarm("node", "promote", "w1")
     healthy(swarm, "m1", "m2", "m3", "w1")
-    until(lambda: "by-m1" in configs(worker), "its manager answers")
+    until(lambda: KNOWN in configs(worker), "its manager answers")
     worker.pyswarm("node", "demote", "w1")
     until(lambda: worker.daemons() == ["supervisor", "agent"], "its manager has ended")
     healthy(swarm, "m1", "m2", "m3")
@@ -353,7 +356,7 @@ def test_a_manager_leaves_and_joins_again(swarm: LabCluster) -> None:
     *arguments, _ = swarm.lab.join_arguments(machine, token)
     machine.pyswarm("join", *arguments, f"{first.address}:2377")
     healthy(swarm, "m1", "m2", "m3")
-    assert "by-m1" in configs(machine)
+    assert KNOWN in configs(machine)
 
 
 def test_a_dead_manager_that_was_removed_is_told_so_and_joins_anew(swarm: LabCluster) -> None:
@@ -377,6 +380,7 @@ def test_a_dead_manager_that_was_removed_is_told_so_and_joins_anew(swarm: LabClu
 def test_roles_may_change_faster_than_anybody_follows(swarm: LabCluster) -> None:
     """Demoted and promoted again and again: wherever each step stands when the next one comes, and whoever dies
     meanwhile, in the end it is what was said last."""
+    healthy(swarm, "m1", "m2", "m3")
     first = leader(swarm)
     machine, witness = others(swarm, first)
     for number in range(3):
@@ -389,14 +393,14 @@ def test_roles_may_change_faster_than_anybody_follows(swarm: LabCluster) -> None
                 if pid := supervisor.holder(machine.run / "manager.lock"):
                     os.kill(pid, signal.SIGKILL)
     healthy(swarm, "m1", "m2", "m3")
-    until(lambda: "by-m1" in configs(machine), "its manager answers")
+    until(lambda: KNOWN in configs(machine), "its manager answers")
     first.pyswarm("node", "demote", machine.name)
     until(lambda: machine.daemons() == ["supervisor", "agent"], "its manager has ended")
     first.pyswarm("node", "promote", machine.name)
     first.pyswarm("node", "demote", machine.name)
     first.pyswarm("node", "promote", machine.name)
     healthy(swarm, "m1", "m2", "m3")
-    assert "by-m1" in configs(witness)
+    assert KNOWN in configs(witness)
 
 
 def test_the_survivor_of_a_lost_quorum_starts_anew(swarm: LabCluster) -> None:
