@@ -447,6 +447,7 @@ Server:
 def version(format: str) -> None:
     """Show the version information of the program and of the manager."""
     from cli import contexts
+    from pyswarm.constraints import normal_architecture
 
     app = current_app()
     client = {
@@ -455,7 +456,7 @@ def version(format: str) -> None:
         "ApiVersion": "1.50",
         "PythonVersion": platform.python_version(),
         "Os": "linux",
-        "Arch": {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine()),
+        "Arch": normal_architecture(platform.machine()),
         "Context": app.context or contexts.current(),
     }
     server, error = _server(app)

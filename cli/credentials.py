@@ -11,7 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
+from pyswarm import registries
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.references import registry_of
 from pyswarm.registries import key
 
 HELPER_TIMEOUT = 30.0
@@ -29,14 +31,6 @@ class Login:
 def config_path() -> Path:
     """Docker's configuration file of this user."""
     return Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker") / "config.json"
-
-
-def domain(image: str) -> str:
-    """The registry of an image reference: `docker.io` when it names none."""
-    first, separator, _ = image.partition("/")
-    if separator and ("." in first or ":" in first or first == "localhost"):
-        return first
-    return "docker.io"
 
 
 def _read() -> dict[str, Any]:
@@ -160,7 +154,8 @@ def registry_auths() -> dict[str, str]:
 
 def registry_auth(image: str) -> str:
     """The value of X-Registry-Auth for an image's registry; "" when there is no login for it."""
-    return _header(key(domain(image)))
+    registry = registry_of(image)
+    return _header(key(registry)) if registry else ""
 
 
 def _header(server: str) -> str:
@@ -170,4 +165,4 @@ def _header(server: str) -> str:
     body = {"username": login.username, "password": login.password, "serveraddress": server}
     if login.token:
         body["identitytoken"] = login.token
-    return base64.urlsafe_b64encode(json.dumps(body).encode()).decode()
+    return registries.header(body)

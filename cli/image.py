@@ -46,6 +46,7 @@ from pyswarm.node_commands import (
     TagImage,
     build_secret,
 )
+from pyswarm.references import parse
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -247,8 +248,7 @@ async def pull(client: Client, name: str, platform: str, quiet: bool, node: str,
 
 
 def _domained(reference: str) -> str:
-    domain = credentials.domain(reference)
-    if domain != "docker.io" or reference.startswith("docker.io/"):
+    if parse(reference).explicit_domain:
         return reference
     return f"docker.io/{reference if '/' in reference else f'library/{reference}'}"
 

@@ -15,6 +15,7 @@ from typing import Any, cast
 
 from aiohttp import web
 
+from pyswarm import registries
 from pyswarm.client import Client, ObjectT
 from pyswarm.clock import Clock
 from pyswarm.errors import Conflict, Invalid, PermissionDenied
@@ -153,9 +154,7 @@ class Call:
     def registry_auths(self) -> Mapping[str, str]:
         """The credentials for several registries in X-Registry-Config, each as `registry_auth` has them."""
         found = self._packed("X-Registry-Config").items()
-        return {
-            server: base64.urlsafe_b64encode(json.dumps(login).encode()).decode() for server, login in found
-        }
+        return {server: registries.header(login) for server, login in found}
 
     def _packed(self, header: str) -> Mapping[str, Any]:
         """An object in a header, as base64 of JSON."""

@@ -28,7 +28,7 @@ from pyswarm.node_commands import (
     SearchImages,
 )
 from pyswarm.references import familiar, parse
-from pyswarm.registries import HUB, key
+from pyswarm.registries import domain, key
 
 _BLOB = re.compile(r"Copying blob (?:sha256:)?([0-9a-f]{12})\S*\s*(.*)")
 _BYTES = re.compile(r"([\d.]+)\s?([KMGT]i?)?[bB] / ([\d.]+)\s?([KMGT]i?)?[bB]")
@@ -280,9 +280,8 @@ def _searched(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]:
 async def login(call: Call) -> web.Response:
     """Whether a registry knows the user: clients keep the password themselves."""
     user = structs.login(await call.body())
-    server = key(user.server)
     asked = CheckLogin(
-        server="docker.io" if server == HUB else server,
+        server=domain(key(user.server)),
         username=user.name,
         password=user.password,
         identity_token=user.identity_token,

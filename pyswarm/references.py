@@ -9,6 +9,11 @@ from dataclasses import dataclass
 
 from pyswarm.errors import Invalid
 
+HUB_DOMAIN = "docker.io"
+"""The registry of a reference that names none."""
+HUB_INDEX, HUB_HOST = "index.docker.io", "registry-1.docker.io"
+"""Its other names: where it is searched, and where it serves images."""
+
 _PATH = re.compile(r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*\Z")
 _TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}\Z")
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}\Z|sha512:[0-9a-f]{128}\Z")
@@ -34,7 +39,7 @@ class Reference:
     @property
     def registry_host(self) -> str:
         """Host (and port) that serves the registry API."""
-        return "registry-1.docker.io" if self.domain == "docker.io" else self.domain
+        return serving_host(self.domain)
 
     @property
     def pull_name(self) -> str:
@@ -44,7 +49,7 @@ class Reference:
     @property
     def made_name(self) -> str:
         """What the store calls an image that was made in the cluster and is known to people by this reference."""
-        return other_spelling(self._stored_name) if self.domain == "docker.io" else self._stored_name
+        return other_spelling(self._stored_name) if self.domain == HUB_DOMAIN else self._stored_name
 
     @property
     def _stored_name(self) -> str:
@@ -57,10 +62,20 @@ class Reference:
         return tuple(dict.fromkeys(names[::-1] if self.explicit_domain else names))
 
 
+def normal_domain(host: str) -> str:
+    """The one name of a registry that has several."""
+    return HUB_DOMAIN if host in (HUB_INDEX, HUB_HOST) else host
+
+
+def serving_host(domain: str) -> str:
+    """Host (and port) that serves the API of the registry with this name."""
+    return HUB_HOST if domain == HUB_DOMAIN else domain
+
+
 def other_spelling(name: str) -> str:
     """`localhost/app:1` for `docker.io/library/app:1`, and the other way round; "" for names of other registries."""
     domain, _, path = name.partition("/")
-    if domain == "docker.io":
+    if domain == HUB_DOMAIN:
         return f"localhost/{path.removeprefix('library/')}"
     if domain == "localhost":
         return f"docker.io/{path if '/' in path else f'library/{path}'}"
@@ -76,9 +91,7 @@ def parse(text: str) -> Reference:
         )
     head, slash, rest = name.partition("/")
     explicit = bool(slash) and ("." in head or ":" in head or head == "localhost" or head != head.lower())
-    domain, remainder = (head, rest) if explicit else ("docker.io", name)
-    if domain in ("index.docker.io", "registry-1.docker.io"):
-        domain = "docker.io"
+    domain, remainder = (normal_domain(head), rest) if explicit else (HUB_DOMAIN, name)
     path, colon, tag = remainder.partition(":")
     if colon and not _TAG.match(tag):
         raise Invalid(f"invalid reference format: {text!r} has a malformed tag")
@@ -87,7 +100,7 @@ def parse(text: str) -> Reference:
     if not _PATH.match(path):
         hint = ": repository name must be lowercase" if path != path.lower() else ""
         raise Invalid(f"invalid reference format{hint}: {text!r}")
-    if domain == "docker.io" and "/" not in path:
+    if domain == HUB_DOMAIN and "/" not in path:
         path = f"library/{path}"
     return Reference(domain, path, tag or ("" if digest else "latest"), digest, explicit)
 

@@ -21,6 +21,7 @@ from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import Session
 from engine_api.call import Backend
 from pyswarm import __version__, nodes
+from pyswarm.constraints import normal_architecture
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.node_commands import PruneImages
 
@@ -28,7 +29,6 @@ PATIENCE = 20.0
 """Seconds that the calls and the session of one build may come apart."""
 KEPT = 200
 """Builds that are remembered, for those who still ask about them."""
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm"}
 _BUILD_ID = "buildkit-controlapi-buildid"
 
 
@@ -152,8 +152,7 @@ class Builder:
 
 
 def _worker() -> pb.WorkerRecord:
-    machine = platform.machine()
-    own = pb.Platform(os="linux", architecture=_ARCHITECTURES.get(machine, machine))
+    own = pb.Platform(os="linux", architecture=normal_architecture(platform.machine()))
     return pb.WorkerRecord(id="pyswarm", platforms=[own])
 
 

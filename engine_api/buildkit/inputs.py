@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import base64
-import json
 import tarfile
 import tempfile
 from collections.abc import AsyncGenerator, Mapping, Sequence
@@ -20,7 +18,8 @@ from pyswarm import nodes
 from pyswarm.dockerfiles import PACKED, agents, secrets
 from pyswarm.errors import Invalid
 from pyswarm.node_commands import BuildImage, BuildSecret, build_secret
-from pyswarm.registries import HUB
+from pyswarm.references import HUB_DOMAIN
+from pyswarm.registries import HUB, header
 
 Entries = AsyncGenerator[tuple[tarfile.TarInfo, bytes]]
 _LOCAL = "local:"
@@ -112,11 +111,9 @@ async def _private(
     for registry in request.registries(dockerfile, arguments):
         user, password = await session.login(registry)
         if user:
-            auths[HUB if registry == "docker.io" else registry] = _header(user, password)
+            auths[HUB if registry == HUB_DOMAIN else registry] = header(
+                {"username": user, "password": password}
+            )
     found = {name: await session.secret(name) for name in secrets(dockerfile)}
     given = (build_secret(name, data) for name, data in found.items() if data is not None)
     return auths, tuple(given)
-
-
-def _header(user: str, password: str) -> str:
-    return base64.urlsafe_b64encode(json.dumps({"username": user, "password": password}).encode()).decode()

@@ -21,9 +21,9 @@ import grpc.aio
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.concurrency import beside, first_result, until_first
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.references import serving_host
 
 T = TypeVar("T")
-HUB_HOST = "registry-1.docker.io"
 _AHEAD = 16 * 1024 * 1024
 """Bytes of files that are asked for before the first of them is there."""
 _GO_DIRECTORY, _GO_LINK = 1 << 31, 1 << 27
@@ -40,7 +40,7 @@ class Session:
 
     async def login(self, registry: str) -> tuple[str, str]:
         """The user's name and password for a registry's domain; "" twice without."""
-        host = HUB_HOST if registry == "docker.io" else registry
+        host = serving_host(registry)
         answer = await self._ask(
             "/moby.filesync.v1.Auth/Credentials", pb.CredentialsRequest(host=host), pb.CredentialsResponse
         )

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, cast
 
+from pyswarm import registries
 from pyswarm.errors import Invalid
 from pyswarm.registry_http import Credentials
 
@@ -26,19 +27,6 @@ def decode_header(value: str) -> Credentials:
     if not isinstance(data, dict):
         raise Invalid("registry_auth is not a JSON object as in X-Registry-Auth")
     return _from_entry(cast("Mapping[str, Any]", data))
-
-
-def encode_header(credentials: Credentials, server: str = "") -> str:
-    """The X-Registry-Auth header of these credentials."""
-    data = {
-        "username": credentials.username,
-        "password": credentials.password,
-        "identitytoken": credentials.identity_token,
-        "registrytoken": credentials.registry_token,
-        "serveraddress": server,
-    }
-    text = json.dumps({key: value for key, value in data.items() if value})
-    return base64.urlsafe_b64encode(text.encode()).decode()
 
 
 def _from_entry(entry: Mapping[str, Any]) -> Credentials:
@@ -77,14 +65,10 @@ def auth_file(directory: Path, domain: str, credentials: Credentials) -> Generat
 def auths_file(directory: Path, headers: Mapping[str, str]) -> Generator[Path]:
     """The same with the logins of several registries, each as in X-Registry-Auth."""
     logins = {server: decode_header(header) for server, header in headers.items()}
-    with _written(directory, {_domain(server): login for server, login in logins.items() if login}) as path:
+    with _written(
+        directory, {registries.domain(server): login for server, login in logins.items() if login}
+    ) as path:
         yield path
-
-
-def _domain(server: str) -> str:
-    """How buildah names what docker's config.json has a key for."""
-    host = server.removeprefix("https://").removeprefix("http://").partition("/")[0]
-    return "docker.io" if host in ("index.docker.io", "registry-1.docker.io") else host
 
 
 @contextmanager

@@ -10,9 +10,9 @@ from typing import Any
 from node_agent.images.auth import Credentials, decode_header
 from node_agent.images.library import Library
 from node_agent.images.naming import made_here
-from node_agent.images.registry import HUB_SEARCH, MANIFEST_TYPES, Manifest, Registry
+from node_agent.images.registry import MANIFEST_TYPES, Manifest, Registry
 from pyswarm.errors import PyswarmError
-from pyswarm.references import parse
+from pyswarm.references import HUB_INDEX, parse
 
 
 class Lookups:
@@ -76,7 +76,7 @@ class Lookups:
         host, slash, rest = term.partition("/")
         own = bool(slash) and ("." in host or ":" in host or host == "localhost")
         registry = Registry(
-            host if own else HUB_SEARCH, decode_header(auth), insecure_registries=self._library.insecure
+            host if own else HUB_INDEX, decode_header(auth), insecure_registries=self._library.insecure
         )
         return await asyncio.to_thread(registry.search, rest if own else term, limit)
 

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, cast
 
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
-from pyswarm.references import Reference, insecure, is_digest
+from pyswarm.references import HUB_INDEX, Reference, insecure, is_digest
 from pyswarm.registry_http import Answer, Credentials, RegistryHost
 
 MANIFEST_TYPES = (
@@ -26,8 +26,6 @@ MANIFEST_TYPES = (
 _NEXT = re.compile(r'<([^>]+)>;\s*rel="?next"?')
 MOST_PAGES = 1_000
 """Of a list of tags or repositories."""
-HUB_SEARCH = "index.docker.io"
-"""The host that searches Docker Hub."""
 _UNKNOWN = {"description": "", "is_automated": False, "is_official": False, "star_count": 0}
 
 
@@ -119,7 +117,7 @@ class Registry:
     def search(self, term: str, limit: int) -> Sequence[Mapping[str, Any]]:
         """Repositories with the term in their names, as the Engine API's search shows them. Docker Hub knows more of
         them than their names."""
-        if self._host == HUB_SEARCH:
+        if self._host == HUB_INDEX:
             query = urllib.parse.urlencode({"q": term, "n": limit})
             found = json.loads(self._ask("GET", f"/v1/search?{query}", "", {})[1])
             return cast("Sequence[Mapping[str, Any]]", found.get("results") or ())[:limit]

@@ -13,11 +13,10 @@ from typing import Any
 import pytest
 
 from node_agent import mounts
-from node_agent.images.auth import Credentials, encode_header
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Said
 from node_agent.images.program import Buildah
-from pyswarm import tmpfs
+from pyswarm import registries, tmpfs
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
 from pyswarm.node_commands import RED, BuildImage, BuildSecret
@@ -220,7 +219,7 @@ async def test_logins(lab: Lab, images: Images, locked_registry: LocalRegistry) 
     with pytest.raises(PermissionDenied, match="authentication required"):
         await images.push(name)
     await images.check_login(locked_registry.address, "alice", "wonderland")
-    header = encode_header(Credentials("alice", "wonderland"))
+    header = registries.header({"username": "alice", "password": "wonderland"})
     digest = await images.push(name, auth=header)
     assert await images.resolve(name, header) == digest
     with pytest.raises(PermissionDenied):

@@ -13,7 +13,6 @@ from node_agent.images.auth import (
     Credentials,
     auth_file,
     decode_header,
-    encode_header,
 )
 from node_agent.images.build import build_flags
 from node_agent.images.pull import max_age
@@ -21,6 +20,7 @@ from node_agent.images.store import ImageStore, to_image_config
 from pyswarm.errors import Conflict, Fatal, Invalid
 from pyswarm.node_commands import BuildImage
 from pyswarm.references import Reference, familiar, insecure, parse
+from pyswarm.registries import header
 
 DIGEST = "sha256:" + "ab" * 32
 
@@ -92,12 +92,16 @@ def test_familiar_names() -> None:
 
 
 @pytest.mark.parametrize(
-    "credentials",
-    [Credentials("me", "pw?>~"), Credentials(identity_token="tok"), Credentials(registry_token="reg")],
+    ("fields", "credentials"),
+    [
+        ({"username": "me", "password": "pw?>~", "serveraddress": "reg"}, Credentials("me", "pw?>~")),
+        ({"identitytoken": "tok"}, Credentials(identity_token="tok")),
+        ({"registrytoken": "reg"}, Credentials(registry_token="reg")),
+    ],
 )
-def test_header_round_trip(credentials: Credentials) -> None:
-    assert decode_header(encode_header(credentials, "reg")) == credentials
-    assert decode_header(encode_header(credentials).rstrip("=")) == credentials
+def test_header_round_trip(fields: dict[str, str], credentials: Credentials) -> None:
+    assert decode_header(header(fields)) == credentials
+    assert decode_header(header(fields).rstrip("=")) == credentials
 
 
 def test_no_header_is_no_credentials() -> None:
