@@ -21,10 +21,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from manager.raft.etcd_process import EtcdProcess
 from manager.raft.membership import Membership
 from manager.store import Put, Store
-from manager.store.memory import MemoryStore
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
 from tests.etcd_rig import Member, new_root, when_ready
+from tests.memory_store import MemoryStore
 
 SERIAL = 500
 PARALLEL = 64

@@ -1,6 +1,6 @@
-"""The managers' store: objects under a prefix of etcd (Raft), or in memory with the same contract.
+"""The managers' store: objects under a prefix of etcd (Raft).
 
-The contract, held by `tests/integration/test_store_contract.py` over both implementations:
+The contract, held by `tests/integration/test_store_contract.py` over it and over the one that tests keep in memory:
 
 - `commit` is one transaction: all changes or none. Each change compares the version it was made from
   (`meta.version`; 0 means "does not exist yet"), each new name of a named kind must be free, and with a

@@ -18,11 +18,11 @@ from manager.store import Change, Delete, Deposed, Fence, Put, StaleWrite, Store
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import LEASE_REVOKE, TXN
 from manager.store.etcd_pb import rpc_pb2 as pb
-from manager.store.memory import MemoryStore
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import Object, kind_of
 from pyswarm.pki import KeyPair
 from tests.etcd_rig import Member, new_root
+from tests.memory_store import MemoryStore
 from tests.store_contract import Backing, StoreContract, at, service, take, task, within
 
 pytestmark = pytest.mark.root

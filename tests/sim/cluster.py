@@ -23,13 +23,13 @@ from manager.planner import Planner
 from manager.scheduler.scheduler import Scheduler
 from manager.state import Reconciler, State, View
 from manager.store import Change, Fence, Put
-from manager.store.memory import MemoryServer, MemoryStore
 from manager.volumes.mover import noted, to_copy
 from node_agent.tables import Tables
 from pyswarm.clock import IdSource, SeededIds
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeDescription, Object, Task, kind_of
 from pyswarm.specs import ClusterSpec, Platform, Resources
+from tests.memory_store import MemoryServer, MemoryStore
 from tests.sim.agent import Agent, Weather, end
 from tests.sim.clock import VirtualClock
 from tests.sim.disks import Disks

@@ -31,7 +31,6 @@ from manager.planner import Transaction
 from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View
 from manager.store import Put
-from manager.store.memory import MemoryServer, MemoryStore
 from pyswarm.api import (
     ExecInputMessage,
     ExecOutputMessage,
@@ -44,6 +43,7 @@ from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Object, Task, TaskStatus
 from pyswarm.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
+from tests.memory_store import MemoryServer, MemoryStore
 
 T = TypeVar("T")
 NODE = "n" * 25

@@ -15,7 +15,6 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.service import Dispatcher
 from manager.planner import Transaction
 from manager.state import Reconciler, State
-from manager.store.memory import MemoryStore
 from pyswarm.api import SessionRequest
 from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.objects import (
@@ -31,6 +30,7 @@ from pyswarm.objects import (
 )
 from pyswarm.rpc import Peer
 from pyswarm.specs import ClusterSpec, NodeSpec
+from tests.memory_store import MemoryStore
 
 SEAL = b"sealed:"
 QUICK = ClusterSpec(heartbeat_period=0.1, heartbeat_grace=2.0)

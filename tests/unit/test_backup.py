@@ -10,10 +10,10 @@ import pytest
 
 from manager.store import Put, backup, backup_images
 from manager.store.backup import MAGIC, Backup
-from manager.store.memory import MemoryStore
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster, Meta, Node, Object, Secret, Service, Task
 from pyswarm.specs import SecretSpec, ServiceSpec
+from tests.memory_store import MemoryStore
 
 OBJECTS: tuple[Object, ...] = (
     Cluster(id="c"),

@@ -18,7 +18,6 @@ from manager.orchestrator.copies import backups_due
 from manager.orchestrator.set_back import SETTLED
 from manager.planner import Transaction
 from manager.state import State, View
-from manager.store.memory import MemoryStore
 from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Meta,
@@ -42,6 +41,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from tests.memory_store import MemoryStore
 
 NOON = 1_800_014_400.0
 HOUR, YEAR = 3600.0, 365 * 86_400.0

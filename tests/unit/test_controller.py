@@ -18,11 +18,11 @@ from manager.planner import Planner, Timers, Transaction
 from manager.state import Changed, Key, Plan, Reconciler, State, View
 from manager.store import Change, Deposed, Fence, Put, StaleWrite
 from manager.store.layout import CommitTooLarge
-from manager.store.memory import MemoryStore
 from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Object, Service, Task, kind_of
 from pyswarm.specs import ServiceSpec
+from tests.memory_store import MemoryStore
 
 Mutation = Callable[[Transaction], Service]
 

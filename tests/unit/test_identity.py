@@ -20,7 +20,6 @@ from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy
 from manager.orchestrator.rotation import settled
 from manager.store import Put
-from manager.store.memory import MemoryStore
 from node_agent import identity as module
 from node_agent.identity import Identity, keep_known, wanted_role, with_trust
 from pyswarm import pki
@@ -31,6 +30,7 @@ from pyswarm.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
 from pyswarm.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_service, channel, identify_tls
 from pyswarm.specs import ClusterSpec, NodeSpec
+from tests.memory_store import MemoryStore
 
 DAY = 86_400.0
 STATUS = ManagerStatus(raft_id="a")

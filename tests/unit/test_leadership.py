@@ -6,10 +6,10 @@ from unittest.mock import MagicMock
 
 from manager.leadership import LeaderContext, lead
 from manager.store import Put
-from manager.store.memory import MemoryStore
 from pyswarm.clock import SeededIds, SystemClock
 from pyswarm.errors import Unavailable
 from pyswarm.objects import ManagerStatus, Node
+from tests.memory_store import MemoryStore
 from tests.unit.leader import FACTS
 
 

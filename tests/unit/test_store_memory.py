@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from manager.store import Put
-from manager.store.memory import MemoryServer, MemoryStore
 from pyswarm.errors import Unavailable
+from tests.memory_store import MemoryServer, MemoryStore
 from tests.store_contract import Backing, StoreContract, lead_once, take, task, within
 
 

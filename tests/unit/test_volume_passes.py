@@ -11,7 +11,6 @@ import pytest
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, State
-from manager.store.memory import MemoryStore
 from manager.volumes.copy import Copy, Locks
 from manager.volumes.keeper import VolumeKeeper
 from manager.volumes.mover import VolumeMover
@@ -21,6 +20,7 @@ from pyswarm.concurrency import beside
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, NodeState, NodeStatus, Secret, Volume, VolumeMove
 from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
+from tests.memory_store import MemoryStore
 
 
 async def _agent(broker: LogBroker, node: str, reply: NodeReply, after: float) -> None:
