@@ -45,6 +45,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
     VolumeSpec,
+    with_container,
 )
 from pyswarm.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 
@@ -167,7 +168,7 @@ class _Converter:
         """With the label by which the managers know a project's service from a stack's."""
         if not self._one_machine:
             return spec
-        return parts.with_container(spec, labels={**spec.task.container.labels, PROJECT_LABEL: self._stack})
+        return with_container(spec, labels={**spec.task.container.labels, PROJECT_LABEL: self._stack})
 
     def _service(self, name: str, service: model.Service) -> ServiceSpec:
         deploy = service.deploy or model.Deploy()

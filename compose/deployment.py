@@ -7,14 +7,13 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from compose.convert import StackSpecs, convert_stack
-from compose.parts import with_container
 from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in
 from compose.project import Project
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.references import tagged
-from pyswarm.specs import STACK_LABEL, ServiceSpec
+from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 
 
 class Managers(Protocol):

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
-from typing import Any, Literal, cast
+from typing import Literal, cast
 
 from compose import model
 from pyswarm import capabilities
@@ -24,17 +23,11 @@ from pyswarm.specs import (
     ResourceRequirements,
     Resources,
     RestartPolicy,
-    ServiceSpec,
     SpreadPreference,
     Ulimit,
     UpdateConfig,
     VolumeSpec,
 )
-
-
-def with_container(spec: ServiceSpec, **changes: Any) -> ServiceSpec:
-    """The spec with other values in fields of its container (`Any`: each has a type of its own)."""
-    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **changes)))
 
 
 def count(service: model.Service) -> int:

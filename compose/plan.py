@@ -10,7 +10,6 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
 from compose.convert import StackSpecs
-from compose.parts import with_container
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid
 from pyswarm.message import own_fields
@@ -26,6 +25,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    with_container,
 )
 
 if TYPE_CHECKING:

@@ -503,6 +503,11 @@ class ServiceSpec(Message):
     among the services that docker's clients see. `remove`: it goes when its task has ended."""
 
 
+def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:
+    """The spec with other values in fields of its container."""
+    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **changes)))
+
+
 # ---------------------------------------------------------------------------------------------- other nouns
 
 

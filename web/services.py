@@ -8,7 +8,7 @@ from aiohttp import web
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
-from pyswarm.specs import IMAGE_LABEL, ServiceSpec
+from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.call import Call, Route, answer
 
 MOST = 100_000
@@ -45,12 +45,12 @@ async def update_image(call: Call) -> web.StreamResponse:
         raise Invalid("image: name one, as in shop/web:2.1")
     image = image.strip()
     found = await call.named(Service)
-    task = found.spec.task
-    task = replace(task, container=replace(task.container, image=image))
     labels = dict(found.spec.labels)
     if IMAGE_LABEL in labels:
         labels[IMAGE_LABEL] = image
-    return await _change(call, found, replace(found.spec, task=task, labels=labels), image=True)
+    return await _change(
+        call, found, replace(with_container(found.spec, image=image), labels=labels), image=True
+    )
 
 
 async def restart(call: Call) -> web.StreamResponse:

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, cast
 from cli.compose.files import settings
 from cli.compose.session import say
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.specs import with_container
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -224,6 +225,6 @@ def given(specs: StackSpecs, project: Project, provided: Provided) -> StackSpecs
             names = {each.partition("=")[0] for each in more}
             container = spec.task.container
             kept = tuple(each for each in container.env if each.partition("=")[0] not in names)
-            spec = replace(spec, task=replace(spec.task, container=replace(container, env=(*kept, *more))))
+            spec = with_container(spec, env=(*kept, *more))
         services.append(spec)
     return replace(specs, services=tuple(services))

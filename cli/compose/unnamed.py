@@ -20,7 +20,7 @@ from pyswarm.errors import PyswarmError
 from pyswarm.labels import ANONYMOUS
 from pyswarm.node_commands import InspectImage, RemoveVolume
 from pyswarm.objects import Service, Task
-from pyswarm.specs import Mount, ServiceSpec
+from pyswarm.specs import Mount, ServiceSpec, with_container
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -78,8 +78,7 @@ def _named(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str
         source = known.get(mount.target) or f"{ids.new_id()}-{_SLOT}"
         return replace(mount, source=source, volume_labels={**mount.volume_labels, ANONYMOUS: ""})
 
-    container = replace(spec.task.container, mounts=tuple(map(named, (*mounts, *more))))
-    return replace(spec, task=replace(spec.task, container=container))
+    return with_container(spec, mounts=tuple(map(named, (*mounts, *more))))
 
 
 async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task]) -> None:

@@ -26,7 +26,7 @@ from pyswarm.labels import ANONYMOUS
 from pyswarm.names import random_name
 from pyswarm.node_commands import InspectImage, MakeVolume
 from pyswarm.objects import Cluster, Node, Service
-from pyswarm.specs import Driver, ServiceSpec
+from pyswarm.specs import Driver, ServiceSpec, with_container
 
 
 async def create(call: Call) -> web.Response:
@@ -120,7 +120,7 @@ def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
         else each
         for each in container.mounts
     )
-    return replace(spec, task=replace(spec.task, container=replace(container, mounts=mounts)))
+    return with_container(spec, mounts=mounts)
 
 
 async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:

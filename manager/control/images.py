@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import TypeVar, cast
 
@@ -17,7 +16,7 @@ from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
 from pyswarm.node_commands import Answer, InspectImage, NodeRequest, ResolveImage
 from pyswarm.objects import Node, Service, TaskState
 from pyswarm.rpc import Peer
-from pyswarm.specs import ServiceSpec
+from pyswarm.specs import ServiceSpec, with_container
 
 RESOLVE_TIMEOUT = 30.0
 """Seconds for pinning one image to its digest."""
@@ -202,4 +201,4 @@ def _former_pin(spec: ServiceSpec, service: Service | None) -> str:
 def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:
     if not image:
         return spec
-    return replace(spec, task=replace(spec.task, container=replace(spec.task.container, image=image)))
+    return with_container(spec, image=image)

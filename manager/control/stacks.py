@@ -37,6 +37,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    with_container,
 )
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
@@ -282,10 +283,9 @@ def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> Servic
         )
 
     container = spec.task.container
-    container = replace(
-        container, secrets=rename("secret", container.secrets), configs=rename("config", container.configs)
+    return with_container(
+        spec, secrets=rename("secret", container.secrets), configs=rename("config", container.configs)
     )
-    return replace(spec, task=replace(spec.task, container=container))
 
 
 def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
