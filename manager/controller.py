@@ -137,6 +137,11 @@ class Controller:
             await self._confirm()
         return answer
 
+    async def until(self, condition: Callable[[View], bool]) -> None:
+        """Wait for what is committed to meet `condition`, which is asked after each round. Raises Deposed."""
+        while not await self.read(condition):
+            await self._settled.wait()
+
     def _alone(self) -> bool:
         return self._one_member() and _one_manager(self.state.view)
 

@@ -92,6 +92,14 @@ def _resolve_networks(view: View, spec: ServiceSpec, missing: list[str]) -> tupl
 class StillThere(Conflict):
     """An object of that name is on its way out: when it is gone, the same request succeeds."""
 
+    def __init__(self, message: str, going: Service | Network) -> None:
+        super().__init__(message)
+        self._going = going
+
+    def is_over(self, view: View) -> bool:
+        found = view.get(type(self._going), self._going.id)
+        return found is None or not found.pending_delete
+
 
 def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     """Conflict when the name or a published port is taken. `id` is for a create that may be repeated."""
@@ -124,7 +132,7 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
 def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
     validate.service(spec, service.spec)
     if service.pending_delete:
-        raise StillThere(f"service {service.spec.name} is being removed")
+        raise StillThere(f"service {service.spec.name} is being removed", service)
     if spec.name != service.spec.name:
         if not service.spec.standalone:
             raise Invalid(
@@ -208,7 +216,8 @@ def check_free(view: View, cls: type[Service | Network | Volume | Secret | Confi
     if isinstance(taken, (Service, Network)) and taken.pending_delete:
         left = ", ".join(_not_stopped(view, taken))
         raise StillThere(
-            f"{what} {name} is still being removed{left and f': {left}'}: try again when it is gone"
+            f"{what} {name} is still being removed{left and f': {left}'}: try again when it is gone",
+            taken,
         )
     raise Conflict(f"{what} {name} already exists")
 

@@ -67,7 +67,7 @@ from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.clock import Clock, encode_id
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import beside, within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable, named
 from pyswarm.objects import (
     Cluster,
@@ -91,7 +91,6 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 REMOVAL_WAIT = 60.0
 """Seconds that a request waits for a name whose owner is being removed."""
-REMOVAL_LOOK = 0.1
 FIGURES_PERIOD = 5.0
 """Seconds between the figures of what tasks use: agents report them as often."""
 
@@ -265,10 +264,11 @@ class Control:
         while True:
             try:
                 return await self._controller.submit(mutation)
-            except StillThere:
-                if self._clock.monotonic() >= end:
+            except StillThere as refusal:
+                left = end - self._clock.monotonic()
+                if left <= 0:
                     raise
-            await asyncio.sleep(REMOVAL_LOOK)
+                await within(left, self._controller.until(refusal.is_over))
 
     def _create(self, tx: Transaction, spec: SpecBox, id: str, peer: Peer) -> Object:
         kind = _kind_in(spec)

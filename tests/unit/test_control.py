@@ -154,6 +154,25 @@ async def test_a_new_service_waits_for_the_one_of_its_name_that_is_being_removed
         await deploying
 
 
+async def test_who_waits_for_a_name_is_told_in_the_end_that_it_is_still_taken(monkeypatch) -> None:
+    monkeypatch.setattr("manager.control.service.REMOVAL_WAIT", 0.05)
+    async with leading() as leader:
+        await create(leader, service=web())
+        await leader.control.remove(RemoveRequest(kind="service", ref="web"), ADMIN)
+        with pytest.raises(Conflict, match="web is still being removed"):
+            await create(leader, service=web())
+
+
+async def test_who_waits_for_a_name_is_told_when_the_lead_is_lost() -> None:
+    async with leading() as leader:
+        await create(leader, service=web())
+        await leader.control.remove(RemoveRequest(kind="service", ref="web"), ADMIN)
+        waiting = asyncio.create_task(create(leader, service=web()))
+        assert not (await asyncio.wait([waiting], timeout=0.05))[0]
+    with pytest.raises(Unavailable):
+        await asyncio.wait_for(waiting, 10)
+
+
 async def test_an_update_of_an_old_version_is_refused() -> None:
     async with leading() as leader:
         old = await create(leader, service=web())
