@@ -28,7 +28,7 @@ async def df(call: Call) -> web.Response:
         raise Invalid(f"unknown object type: {unknown[0]}: one of {', '.join(KINDS)}")
     client = call.client
     used = await nodes.ask(client, DiskUse())
-    here = (await client.info()).node_id
+    here = call.backend.config.node_id
     found: dict[str, Any] = {"LayersSize": used["images"]["size"]}
     found_here = containers(await client.services(), await client.tasks([("node", here)]))
     everything = [each for each in found_here if each.node == here]

@@ -161,7 +161,7 @@ async def init(call: Call) -> web.Response:
     if not any(network.spec.ingress for network in await call.client.networks()):
         await call.client.create(INGRESS)
     await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True))
-    return answer((await call.client.info()).node_id)
+    return answer(call.backend.config.node_id)
 
 
 ROUTES = (

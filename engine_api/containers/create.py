@@ -36,7 +36,7 @@ async def create(call: Call) -> web.Response:
         raise Invalid("no image was said: name one in Image")
     known = await _image(call.client, image)
     platforms.check(image, known, platforms.read(call.texts("platform")))
-    node = (await call.client.info()).node_id
+    node = call.backend.config.node_id
     name = call.text("name").removeprefix("/") or random_name(RandomIds())
     naming.check(name)
     host = free_ports.settled(as_object(body.get("HostConfig"), "HostConfig"))
