@@ -19,7 +19,7 @@ from aiohttp import web
 
 from pyswarm.concurrency import beside, until_first
 from pyswarm.convergence.progress import Progress
-from pyswarm.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, last_words, reason_of
+from pyswarm.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
 from pyswarm.errors import Invalid
 from pyswarm.stacks import action_line, check_name
 from web.call import Call, Route, answer
@@ -261,7 +261,7 @@ class _Latest:
 
     def finish(self, found: Sequence[Progress]) -> None:
         """See `pyswarm.convergence.wait.View`."""
-        self._say({"services": [_shown(each) for each in found], "waiting": 0, "done": last_words(found)})
+        self._say({"services": [_shown(each) for each in found], "waiting": 0, "done": notes(found)})
 
     def _say(self, message: dict[str, Any]) -> None:
         if message != self.message:

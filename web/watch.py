@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
 from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, replace
@@ -41,8 +40,6 @@ INVITED = 60.0
 """Seconds for which they are followed for somebody who was given the page's address just now."""
 
 _FAILED = tuple(state.name.lower() for state in WENT_WRONG)
-_TRIED = re.compile(r"failed|restarts in|crash|exit")
-"""In the reason of a task that was tried before."""
 
 Ref = tuple[str, str]
 """Kind and id."""
@@ -346,7 +343,7 @@ def _is_going(progress: Progress) -> bool:
     """Whether a service is on its way to what it is to be, and nothing speaks against its getting there: what waits for
     another service does not."""
     return progress.verdict == "going" and not any(
-        each.needs in ("place", "deploy") or each.state in _FAILED or _TRIED.search(each.reason)
+        each.needs in ("place", "deploy") or each.state in _FAILED or each.troubled
         for each in progress.lagging
     )
 

@@ -55,6 +55,8 @@ class Lagging:
     reason: str = ""
     task_id: str = ""
     needs: Needs = ""
+    troubled: bool = False
+    """Whether its task has met an error, or follows one that has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,7 +233,14 @@ def _lagging(look: _Look, slot: Sequence[Task]) -> Lagging:
     reason = waits_for(task, look.now) or _holds_back(look, slot, task, needs)
     if task.not_before > look.now and not task.status.err and (error := _former_error(slot, task)):
         reason = f"{reason} ({error})"
-    return Lagging(_name(task), task.status.state.name.lower(), reason, task.id, needs)
+    troubled = bool(task.status.err) or _tries_again(task, former, look.now)
+    return Lagging(_name(task), task.status.state.name.lower(), reason, task.id, needs, troubled)
+
+
+def _tries_again(task: Task, former: Task | None, now: float) -> bool:
+    if not wanted(task) or running(task) or task.waiting_for:
+        return False
+    return task.not_before > now or (former is not None and bool(former.status.err))
 
 
 def _needs(service: Service, task: Task) -> Needs:

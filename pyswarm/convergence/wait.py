@@ -226,7 +226,11 @@ def reason_of(lag: Lagging) -> str:
     return f"{lag.name}: {lag.state}" + (f": {lag.reason}" if lag.reason else "")
 
 
+def notes(found: Sequence[Progress]) -> list[str]:
+    """What the services do without."""
+    return [f"{each.name}: {note}" for each in found for note in each.notes]
+
+
 def last_words(found: Sequence[Progress]) -> list[str]:
     """What is said in the end: that all have converged, and what they do without."""
-    notes = [f"{each.name}: {note}" for each in found for note in each.notes]
-    return [*notes, *(f"verify: Service {each.name} converged" for each in found)]
+    return [*notes(found), *(f"verify: Service {each.name} converged" for each in found)]

@@ -32,8 +32,12 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from tests.unit.test_cli_convergence import assess
+from tests.unit.test_cli_convergence import service as slot_service
+from tests.unit.test_cli_convergence import task as slot_task
 from tests.unit.web_page import page_over
 from web import state
+from web.watch import _is_going
 
 NODE = Node(
     id="n1",
@@ -212,3 +216,24 @@ async def test_networks_secrets_and_configs_come_and_go(tmp_path):
             await page("POST", f"/api/{kind}", {"name": "mine", "data": "x"}, status=409)
             await page("DELETE", f"/api/{kind}/{made['id']}")
         assert not page.manager.objects(lambda view: [*view.secrets(), *view.configs()])
+
+
+@pytest.mark.parametrize(
+    ("tasks", "going"),
+    [
+        ([slot_task(1, TaskState.STARTING)], True),
+        ([slot_task(1, TaskState.READY, waiting_for="waiting for db (healthy)")], True),
+        ([slot_task(1, TaskState.READY, waiting_for="waiting for exit-node (started)")], True),
+        ([slot_task(1, TaskState.PREPARING, message="pulling image crash-reporter")], True),
+        ([slot_task(1, TaskState.READY, not_before=170.0)], False),
+        (
+            [
+                slot_task(1, TaskState.PREPARING, message="pulling image"),
+                slot_task(1, TaskState.REJECTED, TaskState.SHUTDOWN, age=1, err="no such image"),
+            ],
+            False,
+        ),
+    ],
+)
+def test_a_service_is_on_its_way_unless_something_went_wrong_whatever_things_are_called(tasks, going):
+    assert _is_going(assess(slot_service(ServiceMode(replicas=1)), tasks, 160.0)) is going

@@ -300,7 +300,7 @@ customElements.define(
         ),
         !done && !failed && waiting > 0 && services.every((each) => each.verdict === "stable") && h("p", { class: "muted" }, `All run. Watching for ${waiting} more seconds whether they stay.`),
         failed && h("pre", { class: "failed" }, failed),
-        (done ?? []).filter((each) => !each.startsWith("verify:")).map((each) => h("p", { class: "muted" }, each)),
+        (done ?? []).map((each) => h("p", { class: "muted" }, each)),
         h("details", {}, h("summary", {}, "What was done"), h("pre", {}, actions.join("\n") || "Nothing had to change.")),
         h("div", { class: "row" }, h("a", { class: "button", href: `/stacks/${encodeURIComponent(draft.stack)}` }, "The stack"), h("a", { class: "button", href: `/logs?of=${encodeURIComponent(draft.stack)}` }, "Its logs")),
       ];
