@@ -1,0 +1,82 @@
+"""What the documentation says of each field of a service's spec in the Engine API is what the code does with it."""
+
+from __future__ import annotations
+
+import ast
+import dataclasses
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from hypothesis import Phase, find, settings
+
+from engine_api import structs
+from tests.property.test_engine_requests import LEFT_OUT, MOUNTS, ONLY, REFUSED, values
+from tests.unit.docker_forms import FORMS
+
+ROOT = Path(__file__).parents[2]
+WITH = {
+    "NetworkAttachmentConfig": {"Target": "front"},
+    "SeccompOpts": {"Mode": "custom", "Profile": "e30="},
+}
+"""What an object needs for its other fields to count."""
+TYPES = {options: kind for kind, options in MOUNTS.items()}
+
+
+def _tries(form: str) -> Iterator[tuple[str, Any, Any]]:
+    """For each field within a form: its path, a value of the form without it, and one with it."""
+    if form[0] == "[":
+        yield from ((path, [without], [having]) for path, without, having in _tries(form[1:-1]))
+        return
+    for name, (inner, _) in FORMS[form].items():
+        if name in LEFT_OUT.get(form, ()):
+            continue
+        base = {"Type": TYPES[name]} if name in TYPES else WITH.get(form, {})
+        if FORMS.get(inner.strip("[]")):
+            for path, without, having in _tries(inner):
+                yield f"{name}.{path}", {**base, name: without}, {**base, name: having}
+        else:
+            some = ONLY[f"{form}.{name}"] if f"{form}.{name}" in ONLY else values(inner)
+            yield (
+                name,
+                base,
+                {**base, name: find(some, lambda _: True, settings=settings(phases=[Phase.generate]))},
+            )
+
+
+def _differing(one: Any, other: Any, name: str = "") -> Iterator[str]:
+    """The names of the innermost attributes in which two specs differ."""
+    if dataclasses.is_dataclass(one) and dataclasses.is_dataclass(other):
+        for field in dataclasses.fields(one):
+            yield from _differing(getattr(one, field.name), getattr(other, field.name), field.name)
+    elif isinstance(one, tuple) and isinstance(other, tuple) and len(one) == len(other):
+        for pair in zip(one, other, strict=True):
+            yield from _differing(*pair, name)
+    elif one != other:
+        yield name
+
+
+def _read_attributes() -> set[str]:
+    """All that managers, agents and the rules that they share look at, by its name alone."""
+    files = [path for room in ("manager", "node_agent", "pyswarm") for path in (ROOT / room).rglob("*.py")]
+    nodes = (
+        node for path in files if "_pb2" not in path.name for node in ast.walk(ast.parse(path.read_text()))
+    )
+    return {node.attr for node in nodes if isinstance(node, ast.Attribute)}
+
+
+def test_the_documentation_says_which_fields_of_a_service_have_no_effect():
+    """A field that changes nothing was tried with its usual value: that none is dropped is in test_engine_requests."""
+    read, tried, unread = _read_attributes(), set(), []
+    for path, without, having in _tries("ServiceSpec"):
+        changed = set(_differing(structs.service_spec(without), structs.service_spec(having)))
+        tried.add(path)
+        if changed and not changed & read:
+            unread.append(path)
+    assert "TaskTemplate.ContainerSpec.Mounts.TmpfsOptions.Mode" in tried
+    refused = sorted(named.replace("[0]", "") for kind, _, named in REFUSED if kind == "ServiceSpec")
+    table = "\n".join(
+        f"| {outcome} | {', '.join(path.removeprefix('TaskTemplate.') for path in paths)} |"
+        for outcome, paths in (("are refused", refused), ("are only shown by `inspect`", unread))
+    )
+    assert table in (ROOT / "docs/docker.md").read_text(), f"write into docker.md:\n{table}"
