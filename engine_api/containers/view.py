@@ -246,16 +246,16 @@ def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str
     """The container's place on each network, by the network's name; without an address until it runs."""
     mode = container.spec.container.network_mode
     if mode in OWN_NETWORKS:
-        return {mode: _endpoint("", None, None, "")}
+        return {mode: _endpoint("", None, None, ())}
     given = container.task.networks if container.task is not None and container.running else ()
     places = {each.network_id: each for each in given}
     wishes = {each.target: each for each in container.spec.networks}
     found: dict[str, dict[str, Any]] = {}
     for id in dict.fromkeys((*wishes, *places)):
         network = networks.get(id)
-        gateway = next((pool.gateway for pool in network.pools), "") if network is not None else ""
+        gateways = [pool.gateway for pool in network.pools] if network is not None and id in places else []
         name = network.spec.name if network is not None else id
-        found[name] = _endpoint(id, wishes.get(id), places.get(id), gateway)
+        found[name] = _endpoint(id, wishes.get(id), places.get(id), gateways)
         if id in places and name != host_config.DEFAULT_NETWORK:
             found[name]["DNSNames"] = _names(container, (container.name, *(found[name]["Aliases"] or ())))
     return found
@@ -278,7 +278,7 @@ def with_own_aliases(container: Container, places: Mapping[str, Json]) -> dict[s
 
 
 def _endpoint(
-    network: str, wish: NetworkAttachmentSpec | None, place: NetworkAttachment | None, gateway: str
+    network: str, wish: NetworkAttachmentSpec | None, place: NetworkAttachment | None, gateways: Sequence[str]
 ) -> dict[str, Any]:
     """What was asked for, and what became of it."""
     wish = wish or NetworkAttachmentSpec(target=network)
@@ -297,10 +297,10 @@ def _endpoint(
         "GwPriority": wish.gw_priority,
         "NetworkID": network,
         "EndpointID": _fingerprint(network, place) if place is not None else "",
-        "Gateway": gateway if place is not None else "",
+        "Gateway": next((each for each in gateways if ":" not in each), ""),
         "IPAddress": four[0],
         "IPPrefixLen": int(four[2] or 0),
-        "IPv6Gateway": "",
+        "IPv6Gateway": next((each for each in gateways if ":" in each), ""),
         "GlobalIPv6Address": six[0],
         "GlobalIPv6PrefixLen": int(six[2] or 0),
         "DNSNames": None,
@@ -428,7 +428,7 @@ def _bound_ports(container: Container, image: Json) -> dict[str, Any]:
 
 def _first(attached: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
     """What older clients read beside the networks: the place on the default one."""
-    place = attached.get("bridge") or _endpoint("", None, None, "")
+    place = attached.get("bridge") or _endpoint("", None, None, ())
     names = (
         *("EndpointID", "Gateway", "GlobalIPv6Address", "GlobalIPv6PrefixLen"),
         *("IPAddress", "IPPrefixLen", "IPv6Gateway", "MacAddress"),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -15,8 +16,21 @@ from engine_api import logs
 from engine_api.frames import framed
 from pyswarm import pki
 from pyswarm.api import ListRequest, LogMessage
-from pyswarm.objects import Cluster, Network, Node, RootCA, Secret, Service
+from pyswarm.objects import (
+    AllocatedPool,
+    Cluster,
+    Network,
+    NetworkAttachment,
+    Node,
+    RootCA,
+    Secret,
+    Service,
+    Task,
+    TaskState,
+    TaskStatus,
+)
 from pyswarm.specs import ContainerSpec, NetworkSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
+from tests.unit.cli_manager import NODE
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over
 
@@ -189,12 +203,15 @@ async def test_a_node_that_was_made_for_it_leaves_and_begins_again(tmp_path: Pat
         assert "already part of a swarm" in (await rest("POST", "/swarm/init", {}, 503))["message"]
     there = [each for each in world(0.0) if isinstance(each, (Node, Secret))]
     idle = Service(id="i" * 25, spec=ServiceSpec(name="idle", mode=ServiceMode(replicas=0)))
-    alone = (Cluster(id="c" * 25), there[0], there[-1], idle)
+    alone = (Cluster(id="c" * 25), replace(there[0], id=NODE), there[-1], idle)
     async with rest_over(tmp_path, *alone, live=True, docker_swarm=True) as rest:
         assert "--force" in (await rest("POST", "/swarm/leave", status=503))["message"]
         await rest("POST", "/swarm/leave?force=1", status=200)
         assert "not a swarm manager" in (await rest("GET", "/services", status=503))["message"]
         assert "not part of a swarm" in (await rest("POST", "/swarm/leave?force=1", status=503))["message"]
+        rest.manager.played.answers["image.list"] = []
+        told = (await rest("GET", "/info"))["Swarm"]
+        assert (told["LocalNodeState"], told["NodeID"], told["ControlAvailable"]) == ("inactive", "", False)
         asked = {
             "DefaultAddrPool": ["10.77.0.0/16"],
             "SubnetSize": 26,
@@ -280,3 +297,35 @@ async def test_the_manager_counts_tasks_or_else_its_client(
         # A manager of 0.1 does not know the field.
         monkeypatch.setattr("pyswarm.client.ListRequest", lambda counted, **rest: ListRequest(**rest))
         assert await rest("GET", "/services?status=true") == counted
+
+
+FOUR = AllocatedPool(subnet="10.0.9.0/24", gateway="10.0.9.1")
+SIX = AllocatedPool(subnet="fd00:9::/64", gateway="fd00:9::1")
+
+
+@pytest.mark.parametrize(
+    ("pools", "addresses", "gateways"),
+    [
+        ((FOUR,), ("10.0.9.5/24", ""), ("10.0.9.1", "")),
+        ((FOUR, SIX), ("10.0.9.5/24", "fd00:9::5/64"), ("10.0.9.1", "fd00:9::1")),
+        ((SIX,), ("", "fd00:9::5/64"), ("", "fd00:9::1")),
+    ],
+)
+async def test_addresses_and_gateways_are_shown_by_their_family(tmp_path, pools, addresses, gateways):
+    network = Network(id="w" * 25, spec=NetworkSpec(name="front"), pools=pools)
+    service = Service(id="s" * 25, spec=ServiceSpec(name="web"))
+    task = Task(
+        id="t" * 25,
+        service_id=service.id,
+        service_name="web",
+        slot=1,
+        node_id=NODE,
+        status=TaskStatus(state=TaskState.RUNNING, container_id="t" * 25),
+        desired_state=TaskState.RUNNING,
+        networks=(NetworkAttachment(network_id=network.id, addresses=tuple(filter(None, addresses))),),
+    )
+    async with rest_over(tmp_path, network, service, task) as rest:
+        member = (await rest("GET", "/networks/front"))["Containers"][task.id]
+        assert (member["IPv4Address"], member["IPv6Address"]) == addresses
+        place = (await rest("GET", "/containers/json"))[0]["NetworkSettings"]["Networks"]["front"]
+        assert (place["Gateway"], place["IPv6Gateway"]) == gateways
