@@ -43,6 +43,11 @@ def test_next(schedule: str, after: str, following: str) -> None:
     assert shown(parse(schedule).next_after(at(after))) == following
 
 
+@pytest.mark.parametrize(("span", "seconds"), [("1.5h", 5400), ("1500ms", 1.5), ("1h0m30s", 3630)])
+def test_every_takes_durations_as_go_writes_them(span: str, seconds: float) -> None:
+    assert parse(f"@every {span}").next_after(100.0) == 100.0 + seconds
+
+
 def test_every() -> None:
     schedule = parse("@every 1m30s")
     assert schedule.next_after(100.0) == 190.0

@@ -82,6 +82,28 @@ async def test_a_move_that_is_given_up_copies_no_further() -> None:
             await over.acquire()
 
 
+async def test_what_is_being_cleared_away_ends_with_the_lead(monkeypatch: pytest.MonkeyPatch) -> None:
+    ids, clock = RandomIds(), SystemClock()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="a", move=VolumeMove(to="b", group="v"))
+    begun, ended = asyncio.Event(), asyncio.Event()
+
+    async def discard(self: Copy) -> None:
+        begun.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            ended.set()
+
+    monkeypatch.setattr(Copy, "discard", discard)
+    async with asyncio.timeout(5), beside(controller.run(), mover.run()):
+        await controller.submit(lambda tx: tx.put(volume))
+        await controller.submit(lambda tx: tx.put(replace(volume, move=None)))
+        await begun.wait()
+    assert ended.is_set()
+
+
 async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
     """To look through a million files takes longer than what counts as short."""
     monkeypatch.setattr("manager.volumes.mover.SHORT", 0.0)
