@@ -209,7 +209,7 @@ async def test_a_node_that_was_made_for_it_leaves_and_begins_again(tmp_path: Pat
         await rest("POST", "/swarm/leave?force=1", status=200)
         assert "not a swarm manager" in (await rest("GET", "/services", status=503))["message"]
         assert "not part of a swarm" in (await rest("POST", "/swarm/leave?force=1", status=503))["message"]
-        rest.manager.played.answers["image.list"] = []
+        rest.manager.played.answers["image.ls"] = []
         told = (await rest("GET", "/info"))["Swarm"]
         assert (told["LocalNodeState"], told["NodeID"], told["ControlAvailable"]) == ("inactive", "", False)
         asked = {
