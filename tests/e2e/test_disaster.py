@@ -132,8 +132,8 @@ def test_a_machine_whose_clock_is_two_minutes_wrong_joins_and_works(swarm: LabCl
 
 
 def test_damaged_data(swarm: LabCluster, tmp_path: Path) -> None:
+    assert write(swarm, "before-damage") == ""
     kept = configs(swarm)
-    assert len(kept) > 3
     backup = tmp_path / "backup"
     swarm.cli("backup", str(backup))
     swarm.first.kill()

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from pyswarm import __version__
 from pyswarm.objects import NodeState
 from tests.e2e import versions
 from tests.e2e.cluster import SLEEPER, busybox_context, until
@@ -78,6 +79,14 @@ def present(swarm: LabCluster, *arguments: str) -> subprocess.CompletedProcess[s
     return swarm.first.exec(sys.executable, "-m", "cli.main", *arguments, timeout=500)
 
 
+@pytest.fixture
+def upgraded(swarm: LabCluster, tmp_path: Path) -> None:
+    """All machines have today's version."""
+    if any(node.description.engine_version != __version__ for node in swarm.nodes().values()):
+        done = present(swarm, "upgrade", str(versions.present_wheel(tmp_path)))
+        assert done.returncode == 0, done.stdout + done.stderr
+
+
 def test_a_cluster_is_upgraded_while_it_is_visited(swarm: LabCluster, tmp_path: Path) -> None:
     before = {task.id for task in swarm.running("web")}
     wheel = str(versions.present_wheel(tmp_path))
@@ -96,6 +105,7 @@ def test_a_cluster_is_upgraded_while_it_is_visited(swarm: LabCluster, tmp_path: 
     assert {task.id for task in swarm.running("web")} == before, "no container was replaced"
 
 
+@pytest.mark.usefixtures("upgraded")
 def test_a_version_that_does_not_start_is_taken_back(swarm: LabCluster) -> None:
     broken = "import sys\nif __name__ == '__main__':\n    sys.exit('it is broken')\n"
     versions.present_wheel(swarm.directory / "wheels", "0.9", node_agent__main=broken)
@@ -115,6 +125,7 @@ def test_a_version_that_does_not_start_is_taken_back(swarm: LabCluster) -> None:
     swarm.wait_running("web", 3)  # some elsewhere, where the managers have held the node for dead meanwhile
 
 
+@pytest.mark.usefixtures("upgraded")
 def test_settings_change_while_it_works(swarm: LabCluster) -> None:
     address = f"{swarm.first.address}:9323"
     swarm.cli("node", "update", "--metrics-addr", swarm.first.address, "--engine-label-add", "rack=7", "m1")
@@ -126,6 +137,7 @@ def test_settings_change_while_it_works(swarm: LabCluster) -> None:
     until(lambda: swarm.nodes()["m1"].description.engine_labels == {"rack": "7"}, "the managers know")
 
 
+@pytest.mark.usefixtures("upgraded")
 def test_the_doctor_sees_what_is_between_the_nodes_and_mends_it(swarm: LabCluster) -> None:
     def told() -> str:
         return swarm.run_cli("doctor", "--all").stdout
@@ -139,6 +151,7 @@ def test_the_doctor_sees_what_is_between_the_nodes_and_mends_it(swarm: LabCluste
     assert worker.exec("nft", "delete table inet fw").returncode == 0
 
 
+@pytest.mark.usefixtures("upgraded")
 def test_what_is_asked_in_a_week(swarm: LabCluster) -> None:
     """Commands of every day, with answers that must hold."""
     assert "web" in swarm.cli("top", "--no-stream")
