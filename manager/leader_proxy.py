@@ -30,6 +30,7 @@ from pyswarm.api import (
 )
 from pyswarm.concurrency import Background, beside, until_cut, until_first, within
 from pyswarm.errors import Unavailable
+from pyswarm.leader_search import turn_to
 from pyswarm.rpc import Peer, Stub, snake
 
 ELECTION_WAIT = 5.0
@@ -148,7 +149,7 @@ class LeaderProxy:
         if peer.forwarded:
             raise Unavailable("the managers are just changing their leader: ask again")
         if self._stub is None or not forwardable(method):
-            raise Unavailable(f"manager {self._address} leads: turn to it")
+            raise turn_to(self._address)
         return None
 
     def _unary(self, method: Method) -> Callable[..., Any]:

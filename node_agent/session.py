@@ -35,6 +35,7 @@ from pyswarm.api import (
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import apart
 from pyswarm.errors import PyswarmError, Removed, Unavailable
+from pyswarm.leader_search import LeaderSearch
 from pyswarm.objects import (
     Assignments,
     ContainerStats,
@@ -190,11 +191,13 @@ class Session:
             started = self._clock.monotonic()
             self._anew = False
             reasons: list[PyswarmError] = []
-            for manager in self._known():
+            search = LeaderSearch(self._known())
+            for manager in search:
                 try:
                     await apart(self._connect(manager))
                 except* PyswarmError as group:
                     reasons.append(_reason(group))
+                    search.refused(reasons[-1])
                     log.warning("session with manager %s ended: %s", manager, reasons[-1])
                 if self._anew or self._left:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
@@ -211,7 +214,7 @@ class Session:
         not know of it yet, and the machine may have lost its address for a while."""
         _, own = self._manager_addresses()
         ways = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
-        return list(dict.fromkeys([*self._managers, *ways]))
+        return [*self._managers, *ways]
 
     async def _connect(self, manager: str) -> None:
         self._ending = asyncio.Event()  # before anything is said that a change may outdate

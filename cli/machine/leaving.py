@@ -20,6 +20,7 @@ from pathlib import Path
 from pyswarm import nodeconfig, tmpfs
 from pyswarm.daemons import delete, stop, systemd_runs, wait_for
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
+from pyswarm.leader_search import LeaderSearch
 from pyswarm.nodeconfig import NodeConfig
 
 DEMOTE_TIMEOUT = 60.0
@@ -150,17 +151,21 @@ async def _tell(config: NodeConfig) -> bool:
     from pyswarm.api import Empty
     from pyswarm.rpc import TLS, Stub, channel
 
-    for address in config.managers:
+    search = LeaderSearch(config.managers)
+    for address in search:
         if address == config.api_address and config.role == "manager":
             continue
-        with contextlib.suppress(PyswarmError):
+        try:
             tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
             stub = Stub(channel(f"ipv4:{address}", tls=tls), TELL_TIMEOUT)
             try:
                 await stub.unary("Dispatcher.Leave", Empty())
-                return config.role != "manager"
             finally:
                 await stub.close()
+        except PyswarmError as error:
+            search.refused(error)
+        else:
+            return config.role != "manager"
     return False
 
 

@@ -10,6 +10,7 @@ import signal
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
@@ -327,6 +328,18 @@ def test_the_leader_itself_is_demoted(swarm: LabCluster) -> None:
     healthy(swarm, *rest)
     others(swarm)[0].pyswarm("node", "promote", machine.name)
     healthy(swarm, "m1", "m2", "m3")
+
+
+def test_a_worker_finds_a_leader_that_it_has_never_heard_of(swarm: LabCluster) -> None:
+    """As when that one has become a manager while the worker was away."""
+    healthy(swarm, "m1", "m2", "m3")
+    first, worker = leader(swarm), swarm.lab.machine("w1")
+    worker.kill()
+    until(lambda: _state(first, "w1") == NodeState.DOWN, "it is missed")
+    known = (f"{others(swarm, first)[0].address}:2378",)
+    nodeconfig.save(replace(nodeconfig.load(worker.state), managers=known))
+    worker.start()
+    until(lambda: _state(first, "w1") == NodeState.READY, "it has found the leader", 60)
 
 
 def test_a_worker_becomes_a_manager_and_a_worker_again(swarm: LabCluster) -> None:
