@@ -186,6 +186,16 @@ async def test_what_changes_under_the_copy_comes_with_the_next_pass(tmp_path: Pa
     assert _seen(there) == _seen(here)
 
 
+IN_PIECES = """
+mount -o loop "$1" "$2"
+mkdir "$2/data"
+fallocate -l 20M "$2/data/bad"
+for piece in $(seq 0 159); do printf x | dd of="$2/data/bad" bs=128K seek=$piece conv=notrunc status=none; done
+umount "$2"
+"""
+"""Writes a file in so many pieces that their list takes blocks of its own."""
+
+
 @pytest.fixture
 def damaged(tmp_path: Path) -> Iterator[Path]:
     """A directory with a file `bad` that can be read in part alone."""
@@ -198,15 +208,8 @@ def damaged(tmp_path: Path) -> Iterator[Path]:
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
     call("mkfs.ext4", "-q", "-b", "1024", str(disk))
-    call("mount", "-o", "loop", str(disk), str(here))
-    (here / "data").mkdir()
-    with (here / "data" / "bad").open(
-        "wb"
-    ) as bad:  # in so many pieces that their list takes blocks of its own
-        os.posix_fallocate(bad.fileno(), 0, 20 << 20)
-        for place in range(0, 20 << 20, 1 << 17):
-            os.pwrite(bad.fileno(), b"x", place)
-    call("umount", str(here))
+    # Where nobody sees it: a mount namespace that another test makes meanwhile would keep the disk mounted.
+    call("unshare", "--mount", "sh", "-ec", IN_PIECES, "sh", str(disk), str(here))
     interior = call("debugfs", "-R", "dump_extents -n /data/bad", str(disk)).splitlines()
     with disk.open("r+b") as file:
         file.seek(int(interior[-1].split()[-2]) * 1024)
