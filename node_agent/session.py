@@ -51,6 +51,8 @@ from pyswarm.telemetry import leaves
 log = logging.getLogger(__name__)
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 8.0
+LASTED = 1.0
+"""Seconds of a session, after which its end begins the search for the leader anew. Shorter ones get a back-off."""
 STATUS_BATCH = 0.005
 """Seconds that a status report waits for others to travel with."""
 PASSING_BATCH = 0.1
@@ -169,6 +171,8 @@ class Session:
         self._heard = heard
         self._current: tuple[Stub, str] | None = None
         """The connection and the session's id, while there is one."""
+        self._begun: float | None = None
+        """When the manager that was tried last has taken this node (monotonic), if it has."""
         self._anew = False
         """Whether a new session was asked for: it begins without a pause, with the manager of the last one first."""
         self._ending: asyncio.Event | None = None
@@ -193,9 +197,13 @@ class Session:
             reasons: list[PyswarmError] = []
             search = LeaderSearch(self._known())
             for manager in search:
+                self._begun = None
                 try:
                     await apart(self._connect(manager))
                 except* PyswarmError as group:
+                    if self._begun is not None and self._clock.monotonic() - self._begun >= LASTED:
+                        search.lost(manager, self._known())
+                        reasons.clear()
                     reasons.append(_reason(group))
                     search.refused(reasons[-1])
                     log.warning("session with manager %s ended: %s", manager, reasons[-1])
@@ -234,6 +242,7 @@ class Session:
             async with aclosing(stream) as messages:
                 first = await self._first(manager, messages)
                 self._take(first)
+                self._begun = self._clock.monotonic()
                 self._heard()
                 log.info("registered with manager %s", manager)
                 self._registered(manager)

@@ -22,17 +22,21 @@ def turn_to(address: str) -> Unavailable:
 
 
 class LeaderSearch:
-    """One round over the managers' addresses, each at most once."""
+    """One round over the managers' addresses, each at most once until one has taken the node."""
 
     def __init__(self, known: Iterable[str]) -> None:
         self._waiting = deque(known)
+        self._tried: set[str] = set()
 
     def __iter__(self) -> Iterator[str]:
-        tried: set[str] = set()
         while self._waiting:
-            if (address := self._waiting.popleft()) not in tried:
-                tried.add(address)
+            if (address := self._waiting.popleft()) not in self._tried:
+                self._tried.add(address)
                 yield address
+
+    def lost(self, leader: str, known: Iterable[str]) -> None:
+        """A session with the leader has ended: go on with all others that are known now."""
+        self._waiting, self._tried = deque(known), {leader}
 
     def refused(self, error: PyswarmError) -> None:
         """Take a manager's answer: the leader that it names comes next."""

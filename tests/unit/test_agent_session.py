@@ -45,6 +45,7 @@ class Manager:
     assignments: Sequence[Assignments] = (Assignments(),)
     demands: asyncio.Queue[Demand] = field(default_factory=asyncio.Queue[Demand])
     answers: asyncio.Queue[AnswerMessage | None] = field(default_factory=asyncio.Queue[AnswerMessage | None])
+    managers: tuple[str, ...] = ()
     refuse: int = 0
     empty: int = 0
     inputs: int = 0
@@ -73,7 +74,7 @@ class Manager:
         self.registering()
         if request.going_down:
             self.goodbyes.append("going down")
-        yield SessionMessage(session_id=str(self.sessions), heartbeat_period=0.05)
+        yield SessionMessage(session_id=str(self.sessions), heartbeat_period=0.05, managers=self.managers)
         await self.note()
         await asyncio.Event().wait()
 
@@ -235,6 +236,25 @@ async def test_it_registers_tells_all_it_holds_and_takes_its_assignments(
         await rig.manager.until(lambda: bool(rig.manager.reports))
         assert [u.task_id for u in rig.manager.reports] == ["held"]
         assert rig.registered == ["m1"]
+
+
+async def test_after_a_lost_session_the_managers_that_it_told_of_come_before_the_lost_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A machine that is dead takes seconds to say nothing, in which the next leader gives this node up."""
+    monkeypatch.setattr(module, "LASTED", 0.0)
+    async with agent(Manager(managers=("m1", "m2"), refuse=1), tmp_path, monkeypatch) as rig:
+        await rig.manager.until(lambda: bool(rig.manager.reports))
+        assert rig.registered == ["m1", "", "m2"]
+
+
+async def test_sessions_that_end_at_once_do_not_go_round_without_a_pause(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(module, "LASTED", 60.0)
+    async with agent(Manager(refuse=2), tmp_path, monkeypatch, own="own:1") as rig:
+        await rig.manager.until(lambda: bool(rig.manager.reports))
+        assert list(filter(None, rig.registered)) == ["m1", "own:1", "127.0.0.1:1"]
 
 
 async def test_a_manager_whose_address_is_away_has_its_own_node(
