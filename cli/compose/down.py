@@ -19,8 +19,9 @@ from cli.compose.state import containers, is_one_off, short_name
 from cli.compose.wait import signal_tasks
 from pyswarm import nodes
 from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.labels import KEPT_OF
 from pyswarm.node_commands import Pause, RemoveImages
-from pyswarm.objects import Kind, TaskState
+from pyswarm.objects import SLOT_OF_LABEL, Kind, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
 
 
@@ -32,7 +33,12 @@ from pyswarm.specs import STACK_LABEL
     "--rmi", type=click.Choice(("local", "all")), default=None, help="Remove images used by services."
 )
 @click.option("-t", "--timeout", type=float, default=None, help="Specify a shutdown timeout in seconds.")
-@click.option("-v", "--volumes", is_flag=True, help="Remove named volumes of the project.")
+@click.option(
+    "-v",
+    "--volumes",
+    is_flag=True,
+    help="Remove the volumes that the file declares (never external ones) and anonymous volumes.",
+)
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def down(
@@ -53,14 +59,15 @@ async def down(
     images = {each.task.container.image for each in (service.spec for service in chosen)}
     if not chosen and not names:
         warn(f"no containers of project {scope.name} found")
-    await discard(scope, chosen, timeout)
+    external = _mounted_as_external(scope)
+    await discard(scope, chosen, timeout, volumes=volumes)
     if scope.project is not None:
         found = providers(scope.project, names or None)
         await provide(scope.project, [each for each in reversed(found) if not names or each in names], "down")
     if not names:
         await _remove_rest(scope, keep=bool(orphans) and not remove_orphans)
         if volumes:
-            await _remove_volumes(scope)
+            await _remove_volumes(scope, external)
     if rmi is not None:
         await _remove_images(scope, images, rmi)
 
@@ -91,11 +98,35 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
         say(kind.capitalize(), name, "Removed")
 
 
-async def _remove_volumes(scope: Scope) -> None:
+def _mounted_as_external(scope: Scope) -> set[str]:
+    """Return the volumes that the project's services mount without owning them."""
+    mounts = (mount for each in scope.services for mount in each.spec.task.container.mounts)
+    return {each.source for each in mounts if each.volume_labels.get(STACK_LABEL) != scope.name}
+
+
+def _reason_to_keep(scope: Scope, volume: Volume, external: set[str]) -> str:
+    """Return why `down -v` keeps a volume that has the project's label, or "" if it deletes the volume."""
+    labels = volume.spec.labels
+    names = {volume.spec.name, labels.get(SLOT_OF_LABEL, volume.spec.name)}
+    if KEPT_OF in labels:
+        return f"it holds earlier data of {labels[KEPT_OF]}"
+    if scope.project is None:
+        return "it is external" if names & external else ""
+    declared = {key: each for key, each in scope.project.volumes.items() if each.name in names}
+    if any(each.external for each in declared.values()):
+        return "it is external"
+    mounts = (mount for each in scope.project.services.values() for mount in each.volumes)
+    return "" if any(each.source in declared for each in mounts) else "no service in the file uses it"
+
+
+async def _remove_volumes(scope: Scope, external: set[str]) -> None:
     from pyswarm.volumes import remove_volume
 
     for each in await scope.client.volumes():
         if each.spec.labels.get(STACK_LABEL) != scope.name:
+            continue
+        if reason := _reason_to_keep(scope, each, external):
+            say("Volume", each.spec.name, f"Kept: {reason}")
             continue
         if settings().dry_run:
             say("Volume", each.spec.name, "Removing")
@@ -209,12 +240,11 @@ async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, 
 @click.option(
     "-s", "--stop", "first", is_flag=True, help="Stop the containers, if required, before removing."
 )
-@click.option("-v", "--volumes", is_flag=True, help="Always so: anonymous volumes go with their containers.")
+@click.option("-v", "--volumes", is_flag=True, help="Also remove the containers' anonymous volumes.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def remove(scope: Scope, force: bool, first: bool, volumes: bool, names: tuple[str, ...]) -> None:
     """Remove stopped service containers."""
-    del volumes
     chosen = scope.chosen(names, one_offs=True)
     if not first:
         alive = {
@@ -229,4 +259,4 @@ async def remove(scope: Scope, force: bool, first: bool, volumes: bool, names: t
     if not force and not settings().dry_run:
         listed = ", ".join(sorted(short_name(each) for each in chosen))
         click.confirm(f"Going to remove {listed}\nAre you sure?", abort=True)
-    await discard(scope, chosen)
+    await discard(scope, chosen, volumes=volumes)

@@ -257,9 +257,11 @@ async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -
         await until_ended(scope, ids, grace=grace, verb="Stopped")
 
 
-async def discard(scope: Scope, services: Sequence[Service], timeout: float | None = None) -> None:
-    """Remove services and wait until their containers are gone: the dependent ones first, each after those that
-    need it."""
+async def discard(
+    scope: Scope, services: Sequence[Service], timeout: float | None = None, *, volumes: bool = False
+) -> None:
+    """Remove services, dependents first, and wait until their containers are gone. Their anonymous volumes are deleted
+    only with `volumes`."""
     ordered = list(reversed(needed_by(scope, services)))
     ids = {each.id for each in services}
     tasks = [each for each in scope.tasks if each.service_id in ids]
@@ -273,6 +275,7 @@ async def discard(scope: Scope, services: Sequence[Service], timeout: float | No
         await until_ended(scope, ids, grace=timeout, verb="Removed")
         await until_gone(scope.client, scope.name, services=ids)
         await nodes.removal(scope.client, tasks)
-        await unnamed.remove(scope, services, tasks)
+        if volumes:
+            await unnamed.remove(scope, services, tasks)
         for name in still:
             say("Container", name, "Removed")

@@ -241,12 +241,20 @@ def in_use(obj: Object, view: View) -> bool:
 
 
 def services_with_volume(view: View, volume: Volume) -> list[Service]:
-    """Services that mount the volume; one of a slot's own only while the service has that slot."""
+    """Return the services that use the volume. A slot's volume is free only once its slot has been scaled away."""
     name, base = volume.spec.name, volume.spec.labels.get(SLOT_OF_LABEL)
     if base is None:
         return [s for s in view.services() if _mounts(s, name)]
     services = [s for s in view.services() if s.spec.volumes_per_slot and _mounts(s, base)]
-    return [s for s in services if any(_means(task, name) for task in view.tasks_of_service(s.id))]
+    return [s for s in services if _has_slot(view, s, name)]
+
+
+def _has_slot(view: View, service: Service, name: str) -> bool:
+    """Whether the service uses the slot volume `name`. A service scaled to 0 is stopped, and keeps all its slots."""
+    slot = name.rpartition(".")[2]
+    if service.replicas == 0 or (slot.isdecimal() and int(slot) <= service.replicas):
+        return True
+    return any(_means(task, name) for task in view.tasks_of_service(service.id))
 
 
 def _mounts(service: Service, name: str) -> bool:

@@ -1,0 +1,98 @@
+"""`compose down`, `compose rm` and `volume prune` delete only the volumes that the user asked them to."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from pyswarm.labels import ANONYMOUS, KEPT_OF
+from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Volume
+from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
+from tests.unit import docker_engine
+from tests.unit.cli_manager import CliManager
+
+OWN = {STACK_LABEL: "shop"}
+COMPOSE = """
+name: shop
+services:
+  db: {image: busybox, volumes: ["data:/data", "protected:/protected", /scratch]}
+volumes:
+  data: {}
+  protected: {external: true, name: shop_protected}
+"""
+VOLUMES = {
+    "shop_data": OWN,
+    "shop_data.1": {**OWN, SLOT_OF_LABEL: "shop_data"},
+    "shop_data.kept-20260101-000000": {**OWN, KEPT_OF: "shop_data"},
+    "shop_protected": OWN,  # created by the project before the file declared it external
+    "shop_former": OWN,
+}
+MOUNTS = (
+    Mount(source="shop_data", target="/data", volume_labels=OWN),
+    Mount(source="shop_protected", target="/protected"),
+    Mount(source="anonymous-{{.Task.Slot}}", target="/scratch", volume_labels={**OWN, ANONYMOUS: ""}),
+)
+
+
+@contextmanager
+def cluster(run_dir: Path, *, replicas: int = 1, per_slot: bool = False) -> Iterator[CliManager]:
+    spec = ServiceSpec(
+        name="shop_db",
+        labels=OWN,
+        mode=ServiceMode(replicas=replicas),
+        task=TaskSpec(container=ContainerSpec(image="busybox", mounts=MOUNTS)),
+        volumes_per_slot=per_slot,
+        stopped=bool(replicas),
+    )
+    objects = [
+        Cluster(id="c" * 25),
+        *(each for each in docker_engine.world(0.0) if isinstance(each, Node)),
+        Service(id="s" * 25, spec=spec),
+        *(Volume(id=name, spec=VolumeSpec(name=name, labels=labels)) for name, labels in VOLUMES.items()),
+    ]
+    with CliManager(run_dir, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+        manager.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
+        yield manager
+
+
+def deleted(manager: CliManager) -> set[str]:
+    left = manager.objects(lambda view: {each.spec.name for each in view.volumes()})
+    on_nodes = {args["name"] for verb, args in manager.played.asked if verb == "volume.rm"}
+    return (set(VOLUMES) - left) | on_nodes
+
+
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("down", set()),
+        ("rm -f", set()),
+        ("rm -f -v", {"anonymous-1"}),
+        ("down -v db", {"anonymous-1"}),
+        ("down -v", {"anonymous-1", "shop_data", "shop_data.1"}),
+    ],
+)
+def test_only_declared_volumes_are_deleted_and_only_with_v(tmp_path, monkeypatch, command, expected):
+    (tmp_path / "compose.yml").write_text(COMPOSE)
+    monkeypatch.chdir(tmp_path)
+    with cluster(tmp_path) as manager:
+        manager("compose", *command.split())
+        assert deleted(manager) == expected
+
+
+def test_without_the_file_volumes_that_services_mount_as_external_stay(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with cluster(tmp_path) as manager:
+        manager("compose", "-p", "shop", "down", "-v")
+        assert deleted(manager) == {"anonymous-1", "shop_data", "shop_data.1", "shop_former"}
+
+
+@pytest.mark.parametrize("replicas", [0, 1])
+def test_prune_keeps_the_slot_volumes_of_a_service_without_tasks(tmp_path, replicas):
+    with cluster(tmp_path, replicas=replicas, per_slot=True) as manager:
+        manager("volume", "prune", "--all", "--force")
+        assert "shop_former" in deleted(manager)
+        assert "shop_data.1" not in deleted(manager)
+        assert "in use" in manager("volume", "rm", "shop_data.1", code=1).stderr
