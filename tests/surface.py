@@ -7,6 +7,7 @@ to it. Modules are imported by their first names, to which every release answers
 
 from __future__ import annotations
 
+import dataclasses
 import gzip
 import importlib
 import inspect
@@ -80,11 +81,17 @@ def _modules() -> Iterator[ModuleType]:
     for package in map(importlib.import_module, PACKAGES):
         yield package
         for each in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            if not each.name.startswith(INNER):
+            if ".".join(each.name.split(".")[:2]) not in INNER:
                 yield importlib.import_module(each.name)
 
 
 def parameters(value: Any) -> Sequence[str] | None:
+    if inspect.isclass(value) and issubclass(value, importlib.import_module("pyswarm.message").Message):
+        # A message class gets its real __init__ only when its first instance is created.
+        return [
+            each.name + ("!" if each.default is each.default_factory is dataclasses.MISSING else "")
+            for each in dataclasses.fields(value)
+        ]
     try:
         signature = inspect.signature(value)
     except (TypeError, ValueError):
