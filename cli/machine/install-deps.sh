@@ -22,9 +22,13 @@ case "${1:-}" in
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
     --demo) packages+=("${examples[@]}") ;;
 esac
+# A package also counts as installed when another one provides it. Docker's containerd.io provides runc and conflicts
+# with the distribution's runc, so installing that would remove Docker.
+installed=$(dpkg-query -W -f '${db:Status-Status} ${Package},${Provides}\n' |
+    sed -n 's/^installed //p' | tr , '\n' | awk '{ print $1 }')
 missing=()
 for package in "${packages[@]}"; do
-    dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing+=("$package")
+    grep -qxF "$package" <<< "$installed" || missing+=("$package")
 done
 [ ${#missing[@]} -eq 0 ] && exit 0
 if [ "${1:-}" = --missing ]; then
@@ -50,5 +54,11 @@ if [[ " ${missing[*]} " == *" etcd-server "* && ! -e $drop_in ]]; then
         "ConditionPathExists=!$drop_in" > $drop_in
 fi
 apt-get update -qq
-DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" > /tmp/pyswarm-apt.log 2>&1 \
-    || { tail -n 20 /tmp/pyswarm-apt.log >&2; exit 1; }
+if ! output=$(DEBIAN_FRONTEND=noninteractive LC_ALL=C \
+    apt-get install -y -q --no-remove --no-install-recommends "${missing[@]}" 2>&1); then
+    tail -n 20 <<< "$output" >&2
+    if grep -q 'remove is disabled' <<< "$output"; then
+        echo "pyswarm never removes a package. Resolve the conflict above with apt, then run this again." >&2
+    fi
+    exit 1
+fi

@@ -30,6 +30,7 @@ LOCK = 120
 """Seconds for which apt waits for another one that is at work."""
 _QUIET = {"DEBIAN_FRONTEND": "noninteractive", "PIP_ROOT_USER_ACTION": "ignore", "PYSWARM_NO_RESTART": "1"}
 """The last one keeps the Debian package from restarting the daemons by itself."""
+_APT = ("apt-get", "install", "-y", "--no-remove", "--allow-downgrades", "--reinstall")
 _PIP = (sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index")
 """Without an index: the cluster's machines need not reach one."""
 Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
@@ -44,7 +45,7 @@ config.session_file.unlink(missing_ok=True)
 tmpfs.ensure(config.run)
 daemons.start(config)
 """
-"""Understood by every version."""
+"""Runs under the new version and, after a rollback, under the previous one, so it uses the module names of 0.1.0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +136,7 @@ def _take_back(job: Job, former: Sequence[str], reason: str) -> tuple[Phase, str
 def check(packages: Sequence[str]) -> None:
     """Raise Failure unless everything that the packages need is here, or among them. Changes nothing."""
     if packages[0].endswith(".deb"):
-        _run("apt-get", "install", "--simulate", "--allow-downgrades", "--reinstall", "-y", *packages)
+        _run(*_APT, "--simulate", *packages)
     else:
         _run(*_PIP, "--dry-run", *packages)
 
@@ -144,7 +145,7 @@ def install(packages: Sequence[str]) -> str:
     """Returns the interpreter that has the new version."""
     if packages[0].endswith(".deb"):
         wait = f"DPkg::Lock::Timeout={LOCK}"
-        _run("apt-get", "install", "-y", "-o", wait, "--allow-downgrades", "--reinstall", *packages)
+        _run(*_APT, "-o", wait, *packages)
         return f"{packing.PACKAGED}/bin/python"
     origin = packing.origin()
     _run(*_PIP, "--force-reinstall", "--no-deps", *packages)
