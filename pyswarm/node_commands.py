@@ -491,10 +491,19 @@ class BackUpVolume(NodeRequest[BackedUp]):
     """What the secret holds."""
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    series: str = ""
+    """`keep` applies only to backups of this series."""
+    provisional: bool = False
+    """Do not let the backup become the `latest` if another series has backups."""
+
+
+class Restored(TypedDict):
+    series: str
+    """The series of the backup; "" if it has none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RestoreVolume(NodeRequest[Nothing]):
+class RestoreVolume(NodeRequest[Restored]):
     """Fetch a backup, as `ReceiveVolume` does a copy."""
 
     verb = "volume.restore"

@@ -432,6 +432,8 @@ class VolumeMove(Message):
     """Why it cannot be done."""
     snapshot: str = ""
     """The backup that the data come from; "" for the home."""
+    series: str = ""
+    """The series of that backup, once it has been fetched. The volume continues it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -459,6 +461,11 @@ class VolumeBackups(Message):
     """When the last one began, however it ended."""
     trouble: str = ""
     """Why that came to nothing."""
+    series: str = ""
+    """Tags the backups of one history of the data. `keep` prunes only this series, so a volume that starts empty
+    cannot remove the backups of its predecessor. "" until the first backup or restore."""
+    provisional_until: float = 0.0
+    """Until then, scheduled backups do not replace another series as the `latest`: the user may be about to restore."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

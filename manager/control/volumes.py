@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.control import query
-from manager.orchestrator.copies import started_from_copy, too_few
+from manager.orchestrator.copies import copy_on, started_from_copy, too_few, with_new_series
 from manager.orchestrator.moves import begun, left_behind, together, users
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
@@ -23,6 +23,8 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     node_id = query.find(tx.view, "node", node).id if node else ""
     moved = started_from_copy(volume, node_id) if node_id and node_id != volume.node_id else volume
     changed = replace(moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="")
+    if volume.node_id not in ("", node_id) and copy_on(volume, node_id) is None:
+        changed = with_new_series(changed, tx.view.new_id(), tx.now)
     if volume.move is not None and volume.move.snapshot:
         changed = replace(changed, trouble="`volume update` has called it off", stranded=False)
     if changed != volume:

@@ -16,7 +16,7 @@ from manager.orchestrator.moves import refuges, together, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeCopy
+from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeBackups, VolumeCopy
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL
 from pyswarm.tasks import holds_resources
 
@@ -26,6 +26,8 @@ BEGINNING = 3.0
 """Seconds between looks at whether a service has started that has a volume."""
 RETRY_BACKUP = 900.0
 """Seconds at most after a backup that came to nothing."""
+PROVISIONAL = 48 * 3600.0
+"""Seconds that a user has to restore a new volume before its scheduled backups become the `latest`."""
 _NO_NODE = "missing: no other node can take its services"
 
 
@@ -176,11 +178,33 @@ def backups_due(view: View, now: float) -> tuple[Sequence[Volume], float]:
             continue
         every = min(backup.every, RETRY_BACKUP) if done.trouble else backup.every
         when = done.tried + every if backup.every else math.inf
-        if done.asked > done.tried or when <= now:
+        if backup.every and not done.tried and not done.asked and _beginning(view, volume):
+            soonest = min(soonest, now + BEGINNING)
+        elif done.asked > done.tried or when <= now:
             found.append(volume)
         else:
             soonest = min(soonest, when)
     return found, soonest
+
+
+def next_backup(volume: Volume, now: float) -> VolumeBackups:
+    """Return the volume's backup status for an attempt that starts now. A backup that a user asks for is never
+    provisional, nor is one of a volume that was already backed up before series existed."""
+    done = volume.backups
+    if not done.series:
+        done = replace(done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL)
+    if done.asked > done.tried:
+        done = replace(done, provisional_until=0.0)
+    return replace(done, tried=now, trouble="")
+
+
+def with_new_series(volume: Volume, series: str, now: float) -> Volume:
+    """Return the volume with a new backup series, because it no longer has the data of its previous backups."""
+    if volume.spec.backup is None:
+        return volume
+    return replace(
+        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL)
+    )
 
 
 def wanted_on(view: View, volume: Volume) -> Sequence[str] | None:

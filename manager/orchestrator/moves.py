@@ -180,7 +180,10 @@ def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
         replace(copy, known="") for copy in volume.copies if copy.node_id not in (move.to, volume.node_id)
     )
     copies = (*former, *others)[: max(volume.spec.copies - 1, 0)]
-    return replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0)
+    backups = volume.backups
+    if move.snapshot:
+        backups = replace(backups, series=move.series or backups.series or volume.id, provisional_until=0.0)
+    return replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
 
 
 def _enter(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:

@@ -189,14 +189,15 @@ class Copy:
         """Have the source make a backup; its id."""
         return (await self._ask(self.source, asked))["snapshot"]
 
-    async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> None:
-        """Have the target fetch a backup."""
-        await self._ask(
+    async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> str:
+        """Have the target fetch a backup, and return its series."""
+        restored = await self._ask(
             self._target,
             RestoreVolume(
                 name=asked.name, to=asked.to, secret=asked.secret, snapshot=snapshot, number=number
             ),
         )
+        return restored.get("series", "")  # agents before 0.3.0 report none
 
     async def _ask(self, node: str, asked: NodeRequest[Answer]) -> Answer:
         async with self._asked(node, asked) as conversation:

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from manager.orchestrator.copies import Due, backups_due, due, pause, with_copy
+from manager.orchestrator.copies import Due, backups_due, due, next_backup, pause, with_copy
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume
@@ -49,7 +49,7 @@ class VolumeKeeper(VolumeWork):
     async def _look(self, group: asyncio.TaskGroup) -> float:
         """Start what is due; returns the seconds until more is."""
         now = self._clock.now()
-        agenda, (backups, next_backup) = await self._controller.read(
+        agenda, (backups, backup_at) = await self._controller.read(
             lambda view: (due(view, now), backups_due(view, now))
         )
         for volume in agenda.misreported:
@@ -64,7 +64,7 @@ class VolumeKeeper(VolumeWork):
                 agenda.look_at(when)
             elif each.volume.id not in self._working:
                 self._start(group, each.volume, self._copy(each))
-        return min(agenda.next_look, next_backup) - now
+        return min(agenda.next_look, backup_at) - now
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
@@ -93,10 +93,11 @@ class VolumeKeeper(VolumeWork):
 
     async def _back_up(self, volume: Volume) -> None:
         began = self._clock.now()
-        done = replace(volume.backups, tried=began, trouble="")
+        done = next_backup(volume, began)
         try:
             async with self._repository(volume), self._turns, self._locks[volume.id]:
                 arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
+                arguments = replace(arguments, series=done.series, provisional=began < done.provisional_until)
                 copy = Copy(self._broker, volume.spec.name, volume.node_id, volume.node_id)
                 done = replace(done, at=began, snapshot=await copy.back_up(arguments))
         except PyswarmError as error:

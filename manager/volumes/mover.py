@@ -126,7 +126,7 @@ class VolumeMover(VolumeWork):
         """Copy what is left, which nobody changes any more, and put the copy in its place."""
         known = ""
         if move.snapshot:
-            await self._fetch(copy, volume, move)
+            move = replace(move, series=await self._fetch(copy, volume, move))
         else:
             known = await self._last(copy, volume, move)
         if kept := await copy.settle(volume.spec.labels):
@@ -135,10 +135,10 @@ class VolumeMover(VolumeWork):
             )
         return replace(move, phase="finished", known=known)
 
-    async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> None:
-        """Have the backup beside the volume: at once if it has been fetched for this move."""
+    async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
+        """Fetch the backup next to the volume, unless this move already did, and return its series."""
         arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
-        await copy.restore(arguments, move.snapshot, f"{move.snapshot} {move.since}")
+        return await copy.restore(arguments, move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         known = await copy.bring(self._ids.new_id(), move.known)

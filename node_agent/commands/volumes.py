@@ -129,14 +129,15 @@ class VolumeCommands:
         return {"kept": await self._storage.moves.settle(asked.name, asked.labels)}
 
     async def _back_up(self, asked: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
-        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
-        snapshot = await self._storage.moves.back_up(repository, _quieting(asked.still), asked.keep)
+        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name, series=asked.series)
+        snapshot = await self._storage.moves.back_up(
+            repository, _quieting(asked.still), asked.keep, provisional=asked.provisional
+        )
         return {"snapshot": snapshot}
 
-    async def _restore(self, asked: ask.RestoreVolume, exchange: Exchange) -> ask.Nothing:
+    async def _restore(self, asked: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
         repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
-        await self._storage.moves.restore(repository, asked.snapshot, asked.number)
-        return {}
+        return {"series": await self._storage.moves.restore(repository, asked.snapshot, asked.number)}
 
 
 def _quieting(still: ask.Still) -> Quieting:

@@ -26,6 +26,10 @@ _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|G
 """Those that restic reads, and those of Go's that bound its memory."""
 _TREE = "volume"
 """The directory under which each backup has the volume."""
+_SERIES = "pyswarm:series="
+"""Prefix of the tag that names a backup's series. No volume name contains a colon."""
+_PROVISIONAL = "pyswarm:provisional"
+"""Tag of a backup that `latest` skips: a new volume made it while older backups were waiting to be restored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +40,8 @@ class Repository:
     secret: str = field(repr=False)
     """Lines NAME=value for restic's environment."""
     volume: str
+    series: str = ""
+    """See `pyswarm.objects.VolumeBackups.series`."""
 
     @property
     def own(self) -> tuple[str, ...]:
@@ -66,22 +72,36 @@ class VolumeBackups:
         """`root` is the directory of the node's volumes."""
         self._root = root
 
-    async def save(self, repository: Repository, data: Path, still: Still, keep: Mapping[str, str]) -> str:
-        """Back the volume up as it is at one moment, and forget what need not be kept. The backup's id."""
+    async def save(
+        self,
+        repository: Repository,
+        data: Path,
+        still: Still,
+        keep: Mapping[str, str],
+        *,
+        provisional: bool = False,
+    ) -> str:
+        """Back the volume up as it is at one moment, apply `keep` to its own series, and return the backup's id.
+
+        A `provisional` backup does not become the `latest` if another series has backups under the volume's name.
+        """
         async with self._room(repository.volume) as room:
             await _put_aside(data, room, still)
             await self._begin(repository, room)
-            said = await self._run(
-                repository,
-                room,
-                *("backup", "--json", *repository.own),
-                *("--ignore-inode", "--ignore-ctime", _TREE),
-            )
+            tags = f"{repository.volume},{_SERIES}{repository.series}"
+            own = ("--host", "pyswarm", "--tag", tags)
+            if provisional and any(
+                _series(each) != repository.series for each in await self.list(repository)
+            ):
+                marks = ("--tag", _PROVISIONAL)
+            else:
+                marks = ()
+            # --force reads every file: a write through mmap can leave both size and mtime unchanged.
+            said = await self._run(repository, room, "backup", "--json", "--force", *own, *marks, _TREE)
             last = json.loads(said.strip().splitlines()[-1])
             if keep:
                 spans = [f"--keep-{span}={keep[span]}" for span in KEEP if span in keep]
-                chosen = (*repository.own, "--group-by", "host")
-                await self._run(repository, room, "forget", *chosen, *spans, "--prune")
+                await self._run(repository, room, "forget", *own, "--group-by", "host", *spans, "--prune")
         return str(last["snapshot_id"])
 
     async def archive(self, name: str, data: Path, still: Still) -> AsyncGenerator[bytes]:
@@ -92,31 +112,39 @@ class VolumeBackups:
                 async for _, piece in pieces:
                     yield piece
 
-    async def load(self, repository: Repository, snapshot: str, target: Path) -> None:
-        """Put the volume as it was in a backup, or the `latest`, at `target`. Raises NotFound when there is none."""
+    async def load(self, repository: Repository, snapshot: str, target: Path) -> str:
+        """Restore a backup, or the `latest`, to `target` and return its series. Raises NotFound when there is none."""
         async with self._room(repository.volume) as room:
             chosen = await self._named(repository, snapshot)
-            await self._run(repository, room, "restore", chosen, "--target", str(room), "--verify")
+            await self._run(
+                repository, room, "restore", "--no-lock", chosen["id"], "--target", str(room), "--verify"
+            )
             if not (room / _TREE).is_dir():
                 raise NotFound(f"volume {repository.volume}: the backup {snapshot!r} has nothing of it")
             await asyncio.to_thread(remove_tree, target)
             target.parent.mkdir(parents=True, exist_ok=True)
             (room / _TREE).rename(target)
+        return _series(chosen)
 
-    async def _named(self, repository: Repository, snapshot: str) -> str:
-        """The id of one of this volume's backups: restic would take that of any volume's. Raises NotFound."""
+    async def _named(self, repository: Repository, snapshot: str) -> Mapping[str, Any]:
+        """Find one of this volume's backups: restic would take that of any volume's. Raises NotFound."""
         all_ = sorted(await self.list(repository), key=lambda each: parse_rfc3339(each["time"]))
-        found = all_[-1:] if snapshot in ("", "latest") else [s for s in all_ if s["id"].startswith(snapshot)]
+        confirmed = [each for each in all_ if _PROVISIONAL not in each["tags"]] or all_
+        found = (
+            confirmed[-1:]
+            if snapshot in ("", "latest")
+            else [s for s in all_ if s["id"].startswith(snapshot)]
+        )
         if len(found) != 1:
             last = ", ".join(f"{each['short_id']} ({each['time'][:16]})" for each in all_[-5:]) or "none"
             raise NotFound(
                 f"{len(found) or 'none'} of its backups are called {snapshot!r}; the last ones: {last}"
             )
-        return found[0]["id"]
+        return found[0]
 
     async def list(self, repository: Repository) -> Sequence[Mapping[str, Any]]:
         """The volume's backups, as restic tells of them."""
-        said = await self._run(repository, self._root, "snapshots", "--json", *repository.own)
+        said = await self._run(repository, self._root, "snapshots", "--no-lock", "--json", *repository.own)
         return json.loads(said or "[]")
 
     @asynccontextmanager
@@ -133,7 +161,7 @@ class VolumeBackups:
     async def _begin(self, repository: Repository, directory: Path) -> None:
         """Have a repository there, without the locks that a node left there when it died."""
         try:
-            await self._run(repository, directory, "cat", "config")
+            await self._run(repository, directory, "cat", "--no-lock", "config")
             await self._run(repository, directory, "unlock")
         except Invalid as error:
             if "Is there a repository" not in str(error):  # its exit codes differ from release to release
@@ -163,6 +191,11 @@ class VolumeBackups:
             lines = complaint.decode(errors="replace").strip().splitlines()
             raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"ended with code {process.returncode}"))
         return output.decode(errors="replace")
+
+
+def _series(snapshot: Mapping[str, Any]) -> str:
+    """Return the series of a restic snapshot; "" for one made before 0.3.0."""
+    return next((tag.removeprefix(_SERIES) for tag in snapshot["tags"] if tag.startswith(_SERIES)), "")
 
 
 async def _put_aside(data: Path, room: Path, still: Still) -> None:

@@ -83,10 +83,18 @@ class VolumeMoves:
             raise Unavailable("the agent is just starting")
         return partial(self.stillness.hold, name, quieting)
 
-    async def back_up(self, repository: Repository, quieting: Quieting, keep: Mapping[str, str]) -> str:
+    async def back_up(
+        self,
+        repository: Repository,
+        quieting: Quieting,
+        keep: Mapping[str, str],
+        *,
+        provisional: bool = False,
+    ) -> str:
         """See `VolumeBackups.save`. Raises NotFound when the volume is not here."""
         data = self._store.attach(self._store.get(repository.volume))
-        return await self._backups.save(repository, data, self._hold(repository.volume, quieting), keep)
+        hold = self._hold(repository.volume, quieting)
+        return await self._backups.save(repository, data, hold, keep, provisional=provisional)
 
     async def save(self, name: str, quieting: Quieting) -> AsyncGenerator[bytes]:
         """The volume as it is at one moment, as a tar archive. Raises NotFound."""
@@ -95,17 +103,19 @@ class VolumeMoves:
             async for piece in pieces:
                 yield piece
 
-    async def restore(self, repository: Repository, snapshot: str, number: str = "") -> None:
-        """Fetch a backup, unless it has come under that `number`; `settle` puts it in the volume's place."""
+    async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
+        """Fetch a backup, unless it was fetched under that `number`, and return its series. `settle` puts it in the
+        volume's place."""
         home = self._root / check_name(repository.volume)
-        received, mark = home / RECEIVED, f"restored {number}"
+        received, mark = home / RECEIVED, f"restored {number}\n"
         async with self._arriving[repository.volume]:
-            if number and received.exists() and received.read_text() == mark:
-                return
+            if number and received.exists() and received.read_text().startswith(mark):
+                return received.read_text().removeprefix(mark)
             received.unlink(missing_ok=True)
-            await self._backups.load(repository, snapshot, home / "arriving")
+            series = await self._backups.load(repository, snapshot, home / "arriving")
             await flush(self._root)
-            received.write_text(mark)
+            received.write_text(mark + series)
+            return series
 
     async def receive(self, name: str, number: str, since: str, pieces: AsyncIterator[Piece]) -> None:
         """Take in a pass. Raises Conflict when the one before it did not come whole."""

@@ -1223,7 +1223,7 @@ class Network(_message.Message):
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[NetworkSpec, _Mapping]] = ..., pools: _Optional[_Iterable[_Union[AllocatedPool, _Mapping]]] = ..., vni: _Optional[int] = ..., pending_delete: _Optional[bool] = ...) -> None: ...
 
 class VolumeMove(_message.Message):
-    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot")
+    __slots__ = ("to", "group", "phase", "since", "known", "error", "snapshot", "series")
     TO_FIELD_NUMBER: _ClassVar[int]
     GROUP_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
@@ -1231,6 +1231,7 @@ class VolumeMove(_message.Message):
     KNOWN_FIELD_NUMBER: _ClassVar[int]
     ERROR_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
+    SERIES_FIELD_NUMBER: _ClassVar[int]
     to: str
     group: str
     phase: str
@@ -1238,7 +1239,8 @@ class VolumeMove(_message.Message):
     known: str
     error: str
     snapshot: str
-    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ...) -> None: ...
+    series: str
+    def __init__(self, to: _Optional[str] = ..., group: _Optional[str] = ..., phase: _Optional[str] = ..., since: _Optional[float] = ..., known: _Optional[str] = ..., error: _Optional[str] = ..., snapshot: _Optional[str] = ..., series: _Optional[str] = ...) -> None: ...
 
 class VolumeCopy(_message.Message):
     __slots__ = ("node_id", "at", "known")
@@ -1251,18 +1253,22 @@ class VolumeCopy(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., at: _Optional[float] = ..., known: _Optional[str] = ...) -> None: ...
 
 class VolumeBackups(_message.Message):
-    __slots__ = ("at", "snapshot", "asked", "tried", "trouble")
+    __slots__ = ("at", "snapshot", "asked", "tried", "trouble", "series", "provisional_until")
     AT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
     TRIED_FIELD_NUMBER: _ClassVar[int]
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
+    SERIES_FIELD_NUMBER: _ClassVar[int]
+    PROVISIONAL_UNTIL_FIELD_NUMBER: _ClassVar[int]
     at: float
     snapshot: str
     asked: float
     tried: float
     trouble: str
-    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ...) -> None: ...
+    series: str
+    provisional_until: float
+    def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ...) -> None: ...
 
 class Volume(_message.Message):
     __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded")

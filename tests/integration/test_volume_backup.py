@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import time
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 
@@ -49,7 +49,7 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
     for volume, snapshot in (("another", first), ("data", "--help")):
         with pytest.raises(NotFound, match="none of its backups"):
             await backups.load(replace(repository, volume=volume), snapshot, tmp_path / "back")
-    _die_at_work(repository, tmp_path)
+    _die_at_work(repository, tmp_path, "backup", "--stdin")
     await backups.save(repository, data, still, {"last": "2"})
     assert first[:8] not in {each["short_id"] for each in await backups.list(repository)}
     assert len(await backups.list(repository)) == 2
@@ -64,12 +64,12 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
     assert sorted(each.name for each in (tmp_path / "volumes").iterdir()) == ["data"]
 
 
-def _die_at_work(repository: Repository, cache: Path) -> None:
-    """A backup that a power cut ends, with its lock on the repository."""
+def _die_at_work(repository: Repository, cache: Path, *command: str) -> None:
+    """Kill a restic command while it holds its lock on the repository."""
     with subprocess.Popen(
-        ["restic", "backup", "--stdin"], env=repository.environment(cache), stdin=subprocess.PIPE
+        ["restic", *command], env=repository.environment(cache), stdin=subprocess.PIPE
     ) as process:
-        while not list((Path(repository.to) / "locks").iterdir()):
+        while all("tmp" in lock.name for lock in (Path(repository.to) / "locks").iterdir()):
             assert process.poll() is None
             time.sleep(0.01)
         process.kill()
@@ -93,3 +93,45 @@ async def test_a_first_backup_with_a_newer_restic(tmp_path: Path, monkeypatch: p
 
     repository = Repository(to=str(tmp_path / "backups"), secret="RESTIC_PASSWORD=secret", volume="data")
     assert await VolumeBackups(tmp_path / "volumes").save(repository, data, nobody, {})
+
+
+def _volume(tmp_path: Path) -> tuple[VolumeBackups, Repository, Path]:
+    data = tmp_path / "data"
+    data.mkdir()
+    repository = Repository(to=str(tmp_path / "backups"), secret="RESTIC_PASSWORD=secret", volume="data")
+    return VolumeBackups(tmp_path / "volumes"), repository, data
+
+
+async def test_a_file_that_changed_with_the_same_size_and_mtime_is_backed_up(tmp_path: Path) -> None:
+    backups, repository, data = _volume(tmp_path)
+    for content in ("old", "new"):
+        (data / "f").write_text(content)
+        os.utime(data / "f", (1000, 1000))
+        await backups.save(repository, data, nullcontext, {})
+    await backups.load(repository, "latest", tmp_path / "back")
+    assert (tmp_path / "back" / "f").read_text() == "new"
+
+
+async def test_an_exclusive_lock_left_by_a_power_cut_blocks_nothing(tmp_path: Path) -> None:
+    backups, repository, data = _volume(tmp_path)
+    await backups.save(repository, data, nullcontext, {})
+    locks = Path(repository.to) / "locks"
+    _die_at_work(repository, tmp_path, "check")
+    await backups.load(repository, "latest", tmp_path / "back")
+    await backups.save(repository, data, nullcontext, {"last": "1"})
+    assert not list(locks.iterdir())
+
+
+async def test_a_new_volume_leaves_the_backups_of_its_predecessor_alone(tmp_path: Path) -> None:
+    backups, repository, data = _volume(tmp_path)
+    lost, new = replace(repository, series="lost"), replace(repository, series="new")
+    (data / "f").write_text("precious")
+    good = await backups.save(lost, data, nullcontext, {"last": "1"}, provisional=True)
+    (data / "f").write_text("freshly initialised")
+    await backups.save(new, data, nullcontext, {"last": "1"}, provisional=True)
+    assert await backups.load(new, "latest", tmp_path / "back") == "lost"
+    assert (tmp_path / "back" / "f").read_text() == "precious"
+
+    confirmed = await backups.save(new, data, nullcontext, {"last": "1"})
+    assert {each["id"][:8] for each in await backups.list(new)} == {good[:8], confirmed[:8]}
+    assert await backups.load(new, "latest", tmp_path / "back") == "new"

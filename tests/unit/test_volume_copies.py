@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.control.volumes import notes_on_volumes
-from manager.orchestrator.copies import backups_due, due, pause, too_few
+from manager.orchestrator.copies import PROVISIONAL, backups_due, due, next_backup, pause, too_few
 from pyswarm.objects import Service, Volume
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.golden.stage import Stage
@@ -105,3 +105,13 @@ def test_a_deploy_says_who_shares_a_volume(words: str, first: str, then: str) ->
         notes = "".join(notes_on_volumes(stage.view, [service]))
         assert said in notes and bool(said) == bool(notes), notes
         stage.do("new-leader")
+
+
+def test_only_scheduled_backups_of_a_new_volume_are_provisional() -> None:
+    new = Volume(id="v")
+    first = next_backup(new, 100.0)
+    assert (first.series, first.provisional_until) == ("v", 100.0 + PROVISIONAL)
+    assert next_backup(replace(new, backups=first), 200.0).provisional_until == first.provisional_until
+    assert not next_backup(replace(new, backups=replace(first, asked=150.0)), 200.0).provisional_until
+    upgraded = replace(new, backups=replace(new.backups, snapshot="of 0.2.0"))
+    assert not next_backup(upgraded, 100.0).provisional_until
