@@ -24,7 +24,7 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from node_agent.ports import ImageConfig, Launch, Paths
+from node_agent.interfaces import ImageConfig, Launch, Paths
 from node_agent.runtime import cgroups
 from node_agent.runtime.oci import Conmon
 from pyswarm.objects import Task

@@ -22,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from benchmarks.scale import PATIENCE, Fleet
 from benchmarks.task import cpu_seconds, resident
 from cli.machine.lab import Machine
-from pyswarm import supervisor
+from pyswarm.host import supervisor
 from tests.e2e.lab_cluster import LabCluster
 from tests.e2e.machine import processes
 

@@ -27,7 +27,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cli.values import duration
+from cli.parsing.values import duration
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.errors import PyswarmError

@@ -23,9 +23,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
+from node_agent.interfaces import Paths
 from node_agent.network import link_messages, namespaces, netlink
 from node_agent.network.manager import NetworkManager
-from node_agent.ports import Paths
 from pyswarm.objects import (
     AllocatedPool,
     Member,

@@ -33,7 +33,6 @@ import grpc.aio
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from pyswarm import pki
 from pyswarm.api import (
     AssignmentsRequest,
     HeartbeatRequest,
@@ -46,8 +45,9 @@ from pyswarm.api import (
 )
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import NodeDescription, TaskState
-from pyswarm.rpc import OPTIONS, TLS, Stub, channel
 from pyswarm.specs import Platform, Resources
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import OPTIONS, TLS, Stub, channel
 from pyswarm.v1 import api_pb2, objects_pb2
 
 AT_A_TIME = 50

@@ -54,9 +54,9 @@ class App:
     @property
     def is_local(self) -> bool:
         """Whether nothing names another manager than this machine's."""
-        from cli import contexts
+        from cli import context_store
 
-        return not self.host and (self.context or contexts.current()) == contexts.DEFAULT
+        return not self.host and (self.context or context_store.current()) == context_store.DEFAULT
 
     def now(self) -> float:
         return self.clock.now()
@@ -64,14 +64,14 @@ class App:
     def client(self, *, at_once: bool = False) -> Client:
         """A connection to the manager that the options, the environment or the current context name; `at_once`: see
         `Client.local`."""
-        from cli import contexts
+        from cli import context_store
 
         if self.host:
-            return _connect(self.host, contexts.tls_of(self.context) if self.context else None)
-        name = self.context or contexts.current()
-        if name == contexts.DEFAULT:
+            return _connect(self.host, context_store.tls_of(self.context) if self.context else None)
+        name = self.context or context_store.current()
+        if name == context_store.DEFAULT:
             return self._local(at_once)
-        return _connect(contexts.load(name).host, contexts.tls_of(name))
+        return _connect(context_store.load(name).host, context_store.tls_of(name))
 
     def _local(self, at_once: bool) -> Client:
         """This node's manager. Where nobody else starts it, this does; where it should run and does not, the error
@@ -94,7 +94,7 @@ class App:
     def _why_silent(self) -> str:
         """Why no manager answers on this machine: it is a worker, was removed, or its manager does not run;
         "" where the machine is no node, or this user may not look. Raises OSError when its disk cannot be written."""
-        from pyswarm import nodeconfig
+        from pyswarm.host import nodeconfig
 
         try:
             config = nodeconfig.load(self.state_dir)
@@ -130,7 +130,7 @@ class App:
     def run_at_once(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """The same for work that makes single calls, one after the other, and changes nothing: without an event loop,
         which takes longer to start than the manager to answer, where the manager is on this machine."""
-        from pyswarm.local_calls import NotUnderstood
+        from pyswarm.transport.sync_grpc import NotUnderstood
 
         if not self.is_local:
             return self.run(work)

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
-from pyswarm import registries
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.references import registry_of
-from pyswarm.registries import key
+from pyswarm.images import registries
+from pyswarm.images.references import registry_of
+from pyswarm.images.registries import key
 
 HELPER_TIMEOUT = 30.0
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import click
 
-from cli import values
-from pyswarm import pruning
-from pyswarm.pruning import Chosen
+from cli.parsing import values
+from pyswarm.docker import pruning
+from pyswarm.docker.pruning import Chosen
 
 
 def confirmed(warning: str, force: bool) -> bool:

@@ -11,7 +11,7 @@ from cli.app import warn
 from pyswarm.errors import Conflict
 from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
-from pyswarm.tasks import lost
+from pyswarm.status.tasks import lost
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -6,7 +6,7 @@ import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from compose import model, parts
+from compose import convert_fields, model
 from compose.errors import Report
 from compose.project import Project
 from compose.tree import child_path
@@ -140,6 +140,8 @@ class Builds:
             bases=bases,
             secrets=secrets,
             ssh=tuple(map(self._key, build.ssh)),
-            ulimits=tuple(parts.build_ulimit(key, value) for key, value in sorted(build.ulimits.items())),
+            ulimits=tuple(
+                convert_fields.build_ulimit(key, value) for key, value in sorted(build.ulimits.items())
+            ),
             platforms=tuple(build.platforms) or ((service.platform,) if service.platform else ()),
         )

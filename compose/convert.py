@@ -10,18 +10,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, cast
 
-from compose import model, parts, refusals
+from compose import convert_fields, model, spec_validation
 from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.project import Project
-from compose.short import MAX_PORTS
+from compose.short_syntax import MAX_PORTS
 from compose.support import without_effect
 from compose.tree import child_path
-from pyswarm import docker_socket, lan_networks
+from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid
-from pyswarm.labels import PROJECT_LABEL
-from pyswarm.log_drivers import problem
-from pyswarm.mount_options import tmpfs
 from pyswarm.specs import (
     BIND_READ_ONLY,
     IMAGE_LABEL,
@@ -47,7 +44,11 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
-from pyswarm.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
+from pyswarm.status import docker_socket
+from pyswarm.validation import lan_networks
+from pyswarm.validation.log_drivers import problem
+from pyswarm.validation.mount_options import tmpfs
+from pyswarm.validation.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 
 _CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
 """Words of `restart` that docker compose takes for a condition, too."""
@@ -108,7 +109,7 @@ class _Converter:
         mistaken = self._report.mistaken(2)
         for name, spec in zip(sorted(self._services), services, strict=True):
             if child_path("services", name) not in mistaken:
-                refusals.check_service(name, self._as_run(spec), self._project, self._report)
+                spec_validation.check_service(name, self._as_run(spec), self._project, self._report)
         networks, external_networks = self._networks()
         volumes, external_volumes = self._volumes()
         secrets = self._file_objects("secret", self._project.secrets)
@@ -180,13 +181,13 @@ class _Converter:
             )
         extra = service.pyswarm or model.Pyswarm()
         mode = self._mode(service, deploy, extra)
-        placement = parts.placement(service, deploy, extra)
+        placement = convert_fields.placement(service, deploy, extra)
         return ServiceSpec(
             name=self._full(name),
             labels={**deploy.labels, **self._labels, IMAGE_LABEL: image},
             task=TaskSpec(
                 container=self._container(name, service, image),
-                resources=parts.resources(service, deploy),
+                resources=convert_fields.resources(service, deploy),
                 restart=self._restart(name, service, deploy, mode, extra),
                 placement=placement,
                 networks=self._attachments(name, service),
@@ -194,8 +195,8 @@ class _Converter:
                 runtime=service.runtime,
             ),
             mode=mode,
-            update=parts.update(deploy.update_config, extra),
-            rollback=parts.update(deploy.rollback_config, None),
+            update=convert_fields.update(deploy.update_config, extra),
+            rollback=convert_fields.update(deploy.rollback_config, None),
             endpoint=EndpointSpec(
                 mode=cast(Literal["vip", "dnsrr"], deploy.endpoint_mode or "vip"),  # the schema's enum
                 ports=self._ports(name, service, deploy),
@@ -213,15 +214,15 @@ class _Converter:
                 for target, dependency in sorted(service.depends_on.items())
                 if target in self._services
             ),
-            cron=parts.cron(extra.schedule),
-            autoscale=parts.autoscale(extra.autoscale),
+            cron=convert_fields.cron(extra.schedule),
+            autoscale=convert_fields.autoscale(extra.autoscale),
             volumes_per_slot=extra.volumes_per_slot,
             volumes_move_after=extra.volumes_move_after,
             rebalance=extra.rebalance,
         )
 
     def _mode(self, service: model.Service, deploy: model.Deploy, extra: model.Pyswarm) -> ServiceMode:
-        count = parts.count(service)
+        count = convert_fields.count(service)
         kind = deploy.mode or "replicated"
         if extra.schedule is not None and not kind.endswith("-job"):
             kind = f"{kind}-job"
@@ -254,19 +255,19 @@ class _Converter:
                 window=said.window or None,
             )
         else:
-            policy = parts.compose_restart(service.restart, once, job)
+            policy = convert_fields.compose_restart(service.restart, once, job)
         if extra.restart_max_delay is not None:
             policy = replace(policy, max_delay=extra.restart_max_delay)
         return policy
 
     def _log_driver(self, name: str, service: model.Service) -> Driver | None:
-        driver = parts.log_driver(service.logging)
+        driver = convert_fields.log_driver(service.logging)
         if driver is not None and (text := problem(driver)):
             self._report.error(text, *self._at(name, "logging"))
         return driver
 
     def _container(self, name: str, service: model.Service, image: str) -> ContainerSpec:
-        no_new_privileges, security_opt = parts.security(service.security_opt)
+        no_new_privileges, security_opt = convert_fields.security(service.security_opt)
         return ContainerSpec(
             image=image,
             pull_policy=service.pull_policy,
@@ -275,7 +276,7 @@ class _Converter:
             args=None if service.command is None else tuple(service.command),
             hostname=service.hostname,
             domainname=service.domainname,
-            env=parts.environment(service.environment),
+            env=convert_fields.environment(service.environment),
             dir=service.working_dir,
             user=service.user,
             groups=tuple(service.group_add),
@@ -285,16 +286,16 @@ class _Converter:
             read_only=service.read_only,
             stop_signal=service.stop_signal,
             stop_grace_period=service.stop_grace_period,
-            healthcheck=parts.healthcheck(service.healthcheck),
+            healthcheck=convert_fields.healthcheck(service.healthcheck),
             mounts=self._mounts(name, service),
             secrets=self._references("secret", service.secrets, self._project.secrets),
             configs=self._references("config", service.configs, self._project.configs),
-            hosts=tuple(parts.host(entry) for entry in service.extra_hosts),
+            hosts=tuple(convert_fields.host(entry) for entry in service.extra_hosts),
             dns_nameservers=tuple(service.dns),
             dns_search=tuple(service.dns_search),
             dns_options=tuple(service.dns_opt),
-            cap_add=tuple(parts.capability(name) for name in service.cap_add),
-            cap_drop=tuple(parts.capability(name) for name in service.cap_drop),
+            cap_add=tuple(convert_fields.capability(name) for name in service.cap_add),
+            cap_drop=tuple(convert_fields.capability(name) for name in service.cap_drop),
             privileged=service.privileged,
             no_new_privileges=no_new_privileges,
             security_opt=security_opt,
@@ -307,8 +308,10 @@ class _Converter:
                 for device in service.devices
             ),
             device_cgroup_rules=tuple(service.device_cgroup_rules),
-            device_requests=parts.device_requests(service),
-            ulimits=tuple(parts.ulimit(name, value) for name, value in sorted(service.ulimits.items())),
+            device_requests=convert_fields.device_requests(service),
+            ulimits=tuple(
+                convert_fields.ulimit(name, value) for name, value in sorted(service.ulimits.items())
+            ),
             sysctls=service.sysctls,
             shm_size=service.shm_size,
             pids_mode=self._namespace(name, "pid", service.pid or ""),
@@ -321,8 +324,8 @@ class _Converter:
             oom_score_adj=service.oom_score_adj,
             storage_opt={key: str(value) for key, value in service.storage_opt.items()},
             annotations=service.annotations,
-            post_start=tuple(parts.hook(hook) for hook in service.post_start),
-            pre_stop=tuple(parts.hook(hook) for hook in service.pre_stop),
+            post_start=tuple(convert_fields.hook(hook) for hook in service.post_start),
+            pre_stop=tuple(convert_fields.hook(hook) for hook in service.pre_stop),
             mac_address=service.mac_address,
             network_mode=self._network_mode(name, service),
         )
@@ -378,7 +381,7 @@ class _Converter:
                 continue
             said = said or model.ServiceNetwork()
             fixed = tuple(part for part in (said.ipv4_address, said.ipv6_address) if part)
-            if fixed and not parts.single(service):
+            if fixed and not convert_fields.single(service):
                 self._report.warn(
                     f"address {fixed[0]} can be given to one task only: the others wait for it",
                     *self._at(name, "networks", key),
@@ -407,7 +410,7 @@ class _Converter:
         """The service's own `mac_address` is for its network with the highest priority, and for one task."""
         if not service.mac_address:
             return tuple(found)
-        if not found or not parts.single(service):
+        if not found or not convert_fields.single(service):
             self._report.warn(
                 "ignored: it is for a service of one task on a network of the stack",
                 *self._at(name, "mac_address"),
@@ -437,8 +440,8 @@ class _Converter:
                 self._report.error(
                     "endpoint_mode dnsrr has no address to publish on: use mode: host", place, at
                 )
-            for published in parts.published(port.published):
-                ports.append(parts.port(port, published))
+            for published in convert_fields.published(port.published):
+                ports.append(convert_fields.port(port, published))
                 self._claim(name, ports[-1], place, at)
             if len(ports) > MAX_PORTS:
                 self._report.error(f"more than {MAX_PORTS} ports of one service", place, at)
@@ -576,7 +579,7 @@ class _Converter:
                     outside.add(network.name)
                 continue
             made.append(self._network(key, network))
-            refusals.check_network(key, made[-1], self._project, self._report)
+            spec_validation.check_network(key, made[-1], self._project, self._report)
         return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _network(self, key: str, network: model.Network) -> NetworkSpec:
@@ -639,13 +642,13 @@ class _Converter:
                 continue
             driver = Driver(name=volume.driver or "local", options=volume.driver_opts)
             if any("{{" in text for text in (name, *volume.driver_opts.values())):
-                refusals.check_volume(
+                spec_validation.check_volume(
                     key, VolumeSpec(name="each", driver=driver), self._project, self._report
                 )
                 continue  # one for each task: nodes make them by what the mounts say
             labels = {**volume.labels, **self._labels}
-            made.append(parts.volume(volume.pyswarm, name, labels, driver))
-            refusals.check_volume(key, made[-1], self._project, self._report)
+            made.append(convert_fields.volume(volume.pyswarm, name, labels, driver))
+            spec_validation.check_volume(key, made[-1], self._project, self._report)
         return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:

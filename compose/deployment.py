@@ -11,8 +11,8 @@ from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_i
 from compose.project import Project
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
-from pyswarm.references import tagged
 from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 
 

@@ -24,7 +24,7 @@ from compose.shapes import (
     wrong_type,
     wrong_value,
 )
-from compose.short import (
+from compose.short_syntax import (
     MAX_PORTS,
     ShortSyntaxError,
     lift,

@@ -58,8 +58,8 @@ from compose.shapes import (
     Size,
     Text,
 )
-from compose.short import PROTOCOLS
-from pyswarm.choices import AUTOSCALE_METRICS, KEEP
+from compose.short_syntax import PROTOCOLS
+from pyswarm.validation.choices import AUTOSCALE_METRICS, KEEP
 
 SPAN = maybe(Duration())
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 
 from compose.errors import Position
-from compose.short import lift
+from compose.short_syntax import lift
 from compose.tree import Node, changed, mapping, sequence
 
 _KINDS = ("networks", "volumes", "secrets", "configs")

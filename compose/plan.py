@@ -12,8 +12,6 @@ from typing import TYPE_CHECKING, Literal
 from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid
-from pyswarm.message import own_fields
-from pyswarm.mount_options import without_passwords
 from pyswarm.objects import Config, Network, Secret, Service, Volume
 from pyswarm.specs import (
     STACK_LABEL,
@@ -27,6 +25,8 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
+from pyswarm.transport.message import own_fields
+from pyswarm.validation.mount_options import without_passwords
 
 if TYPE_CHECKING:
     import networkx as nx

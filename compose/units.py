@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from pyswarm.moments import duration_text
+from pyswarm.docker.time_parsing import duration_text
 
 _DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w)")
 _NANOSECONDS = {

@@ -10,29 +10,37 @@ from weakref import WeakSet
 
 from aiohttp import web
 
-from engine_api import (
+from engine_api import metrics
+from engine_api.buildkit import routes as buildkit
+from engine_api.containers import (
+    archives,
+    attach,
+    commit,
+    create,
+    execs,
+    inspection,
+    lifecycle,
+    listing,
+    logs_stats,
+)
+from engine_api.containers import networks as connections
+from engine_api.events import local_events, routes
+from engine_api.http import raw_body, versions
+from engine_api.http.request import Backend, Call, Route, caller, refusal
+from engine_api.routes import (
     build,
-    deeds,
     disk,
-    events,
     images,
-    metrics,
     networks,
     nodes,
-    payloads,
-    raw_body,
+    registry,
+    secrets_configs,
     services,
     swarm,
     system,
     tasks,
-    transfers,
-    versions,
     volumes,
 )
-from engine_api.buildkit import routes as buildkit
-from engine_api.call import Backend, Call, Route, caller, refusal
-from engine_api.containers import archives, attach, commit, create, execs, inspection, life, listing, look
-from engine_api.containers import networks as connections
 from engine_api.structs import http_status
 from pyswarm import __version__
 from pyswarm.errors import PyswarmError
@@ -48,25 +56,25 @@ GRACE = 1.0
 
 ROUTES: tuple[Route, ...] = (
     *system.ROUTES,
-    *events.ROUTES,
+    *routes.ROUTES,
     *disk.ROUTES,
     *swarm.ROUTES,
     *nodes.ROUTES,
     *services.ROUTES,
     *tasks.ROUTES,
     *networks.ROUTES,
-    *payloads.ROUTES,
+    *secrets_configs.ROUTES,
     *metrics.ROUTES,
     *attach.ROUTES,
     *create.ROUTES,
-    *life.ROUTES,
+    *lifecycle.ROUTES,
     *listing.ROUTES,
     *inspection.ROUTES,
-    *look.ROUTES,
+    *logs_stats.ROUTES,
     *connections.ROUTES,
     *execs.ROUTES,
     *archives.ROUTES,
-    *transfers.ROUTES,
+    *registry.ROUTES,
     *images.ROUTES,
     *build.ROUTES,
     *buildkit.ROUTES,
@@ -95,7 +103,7 @@ def application(backend: Backend) -> web.Application:
     app[execs.KEY] = execs.Execs()
     app[buildkit.KEY] = buildkit.Server(backend)
     app.cleanup_ctx.append(buildkit.living)
-    app[deeds.KEY] = deeds.Deeds()
+    app[local_events.KEY] = local_events.Deeds()
     for route in ROUTES:
         handler = _handler(route, backend)
         for prefix in ("", VERSION):
@@ -109,7 +117,7 @@ def _handler(route: Route, backend: Backend) -> Next:
         if swarm.needs_one(route) and await swarm.has_left(call):
             return refusal(503, swarm.NOT_IN_ONE)
         response = await route.handler(call)
-        deeds.answered(call, (route.method, route.path), response)
+        local_events.answered(call, (route.method, route.path), response)
         return response
 
     return handle

@@ -19,19 +19,19 @@ from pathlib import Path
 from aiohttp import web
 
 from engine_api.app import HEARD, serving
-from engine_api.call import Backend
+from engine_api.http.raw_body import Recorder
+from engine_api.http.request import Backend
 from engine_api.metrics import exporting
-from engine_api.raw_body import Recorder
-from engine_api.remembered import RememberingStub
-from pyswarm import nodeconfig, telemetry
+from engine_api.response_cache import RememberingStub
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import Background, until_terminated
 from pyswarm.errors import Locked, PyswarmError
-from pyswarm.limits import raise_file_limit
-from pyswarm.local_socket import gid_of, lets_in
-from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
-from pyswarm.revision import SharedRevision
+from pyswarm.host import nodeconfig, telemetry
+from pyswarm.host.limits import raise_file_limit
+from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.transport.local_socket import gid_of, lets_in
+from pyswarm.transport.revision import SharedRevision
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +46,8 @@ SHORT_OF_FILES = 1.0
 
 
 class Server:
-    """Lets clients in: on the local socket who `pyswarm.local_socket` knows, elsewhere who has a certificate."""
+    """Lets clients in: on the local socket who `pyswarm.transport.local_socket` knows, elsewhere who has a
+    certificate."""
 
     def __init__(self, backend: Backend, sockets: Mapping[str, socket.socket]) -> None:
         """The listening `sockets` by kind."""

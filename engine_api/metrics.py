@@ -17,14 +17,14 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_latest
 from prometheus_client.registry import Collector
 
-from engine_api.call import Backend, Call, Route
+from engine_api.http.request import Backend, Call, Route
 from engine_api.structs import http_status
 from pyswarm.api import InfoResponse
-from pyswarm.counts import ServiceCounts, counts_of
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
-from pyswarm.volume_state import copied_at, failing
+from pyswarm.status.replica_counts import ServiceCounts, counts_of
+from pyswarm.status.volume_state import copied_at, failing
 
 _SWARM = "container_label_com_docker_swarm_"
 _LABELS = (

@@ -11,15 +11,15 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-from manager.keys import proof, trust
+from manager.keys import tls_check, trust
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer
 from manager.store import Put, Records
 from manager.store.backup import Backup
-from pyswarm import nodeconfig, pki, wire
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Invalid
-from pyswarm.nodeconfig import SEAL_KEY, NodeConfig, write_private
+from pyswarm.host import nodeconfig
+from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig, write_private
 from pyswarm.objects import (
     Cluster,
     ManagerStatus,
@@ -31,6 +31,7 @@ from pyswarm.objects import (
     kind_of,
 )
 from pyswarm.specs import INGRESS, ClusterSpec, Driver, NetworkSpec, NodeSpec
+from pyswarm.transport import pki, wire
 
 RECORDS = Path("manager/bootstrap.sealed")
 NEW_ROOT = Path("manager/new-root.pem")
@@ -47,7 +48,7 @@ def prepare(
     cluster = authority.locked(authority.create_cluster(config.cluster_id, spec))
     node = _first_node(config, node_spec, clock.now())
     pair = authority.issue_node(cluster, node)
-    proof.check_signed(pair, cluster.root_ca.cert)
+    tls_check.check_signed(pair, cluster.root_ca.cert)
     node = trust.issued(node, pki.identity(pair.cert), clock.now())
     _leave_for_start(config, cluster, pair, [cluster, node, *_networks(ids, clock.now())], sealer)
     return cluster
@@ -129,7 +130,7 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
     until then its key is on the tmpfs. Raises Fatal when the node's key is locked."""
     begun = config.state / nodeconfig.FORCE_NEW_CLUSTER
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
-    if not begun.exists() and not proof.refusal(own, config.cert("ca.pem")):
+    if not begun.exists() and not tls_check.refusal(own, config.cert("ca.pem")):
         return False
     root, now = pki.create_root(clock.now()), clock.now()
     subject = pki.Subject(config.node_id, "manager", config.cluster_id, (config.advertise_addr,))

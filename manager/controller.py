@@ -29,7 +29,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Kind, Object, kind_of
-from pyswarm.wire import with_version
+from pyswarm.transport.wire import with_version
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

@@ -7,11 +7,11 @@ from __future__ import annotations
 import logging
 import socket
 
-from manager.on_demand import serve
+from manager.socket_activation import serve
 from pyswarm.concurrency import Background
-from pyswarm.local_socket import gid_of, listen
-from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
-from pyswarm.revision import SharedRevision
+from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.transport.local_socket import gid_of, listen
+from pyswarm.transport.revision import SharedRevision
 
 log = logging.getLogger(__name__)
 

@@ -30,8 +30,8 @@ from pyswarm.api import (
 )
 from pyswarm.concurrency import Background, beside, until_cut, until_first, within
 from pyswarm.errors import Unavailable
-from pyswarm.leader_search import turn_to
-from pyswarm.rpc import Peer, Stub, snake
+from pyswarm.transport.leader_search import turn_to
+from pyswarm.transport.rpc import Peer, Stub, snake
 
 ELECTION_WAIT = 5.0
 """Seconds that a call waits for somebody to lead."""

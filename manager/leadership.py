@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 
 from manager.allocator import Allocator, check_network
-from manager.control.guard import Guard
+from manager.control.auth.authorization import Guard
 from manager.control.service import Control, ManagerInfo
 from manager.control.stacks import Builder
 from manager.controller import Controller
@@ -23,7 +23,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.machines import SilentMachines
 from manager.dispatcher.records import still_down
 from manager.dispatcher.service import Dispatcher
-from manager.garbage import Garbage
+from manager.gc_tuning import Garbage
 from manager.keys import trust
 from manager.keys.ca import Authority, CAService
 from manager.keys.sealer import Sealer
@@ -37,12 +37,12 @@ from manager.scheduler.scheduler import Scheduler
 from manager.state import Changed, State, View
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, StaleWrite, Store
 from manager.volumes.copy import Locks
-from manager.volumes.keeper import VolumeKeeper
 from manager.volumes.mover import VolumeMover
+from manager.volumes.replicator import VolumeKeeper
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
+from pyswarm.host.spans import timed
 from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
-from pyswarm.spans import timed
 
 log = logging.getLogger(__name__)
 

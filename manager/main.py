@@ -33,10 +33,9 @@ from manager.keys.sealer import Sealer
 from manager.keys.trust import trust_of
 from manager.leader_proxy import LeaderProxy
 from manager.leadership import LEASE, LeaderContext, lead
-from manager.page_socket import PageSocket
 from manager.raft import joining, log_settings
+from manager.raft.etcd_errors import MemberRemoved
 from manager.raft.etcd_process import EtcdProcess, find_etcd
-from manager.raft.etcd_trouble import MemberRemoved
 from manager.raft.liveness import until_gone
 from manager.raft.membership import Membership
 from manager.raft.versions import shown
@@ -45,17 +44,20 @@ from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
 from manager.store.schema import refuse_newer
-from pyswarm import __version__, nodeconfig, supervisor, telemetry, tmpfs
+from manager.ui_socket import PageSocket
+from pyswarm import __version__
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import apart, within
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.limits import keep_threads_at_fork, outlive_lack_of_threads, raise_file_limit
-from pyswarm.local_socket import LocalSocket
-from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host.limits import keep_threads_at_fork, outlive_lack_of_threads, raise_file_limit
+from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.host.spans import write_on_signal
 from pyswarm.objects import Cluster, Object
-from pyswarm.revision import SharedRevision
-from pyswarm.rpc import (
+from pyswarm.transport.local_socket import LocalSocket
+from pyswarm.transport.revision import SharedRevision
+from pyswarm.transport.rpc import (
     JOIN_OPTIONS,
     SERVER_OPTIONS,
     TLS,
@@ -65,7 +67,6 @@ from pyswarm.rpc import (
     channel,
     identify_tls,
 )
-from pyswarm.spans import write_on_signal
 
 log = logging.getLogger(__name__)
 

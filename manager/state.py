@@ -30,7 +30,7 @@ from pyswarm.objects import (
     unique_name,
 )
 from pyswarm.specs import ClusterSpec, FileReference, TaskSpec
-from pyswarm.tasks import slot_key
+from pyswarm.status.tasks import slot_key
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 

@@ -11,12 +11,13 @@ from pathlib import Path
 from node_agent.health.facts import meminfo
 from node_agent.network.host import lan_kinds
 from node_agent.runtime import cdi
-from pyswarm import __version__, docker_socket
+from pyswarm import __version__
 from pyswarm.errors import Invalid
-from pyswarm.log_drivers import FORWARDING
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import NodeDescription
 from pyswarm.specs import GenericResource, Platform, Resources
+from pyswarm.status import docker_socket
+from pyswarm.validation.log_drivers import FORWARDING
 
 PLUGINS = (
     *("Log/json-file", "Log/local", *(f"Log/{name}" for name in FORWARDING)),

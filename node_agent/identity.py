@@ -17,12 +17,13 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
 from node_agent.session import Session
-from pyswarm import daemons, pki
 from pyswarm.api import IssueResponse
 from pyswarm.clock import Clock, in_step
 from pyswarm.errors import PyswarmError, Unavailable
-from pyswarm.nodeconfig import NodeConfig, keep_node_key, write_private
+from pyswarm.host import daemons
+from pyswarm.host.nodeconfig import NodeConfig, keep_node_key, write_private
 from pyswarm.objects import Node, NodeDescription
+from pyswarm.transport import pki
 
 log = logging.getLogger(__name__)
 

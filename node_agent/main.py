@@ -19,51 +19,55 @@ from dataclasses import astuple, replace
 from pathlib import Path
 from typing import Any
 
-from node_agent import engine_socket, moving, shutdown
-from node_agent.answers import Answers
+from node_agent import address_change, shutdown
+from node_agent.archive.container_rootfs import Reach
+from node_agent.archive.files import Files
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
-from node_agent.containers import Containers
 from node_agent.description import describe
-from node_agent.docker_relay import DockerRelay
+from node_agent.docker_socket import engine_socket
+from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
-from node_agent.files import Files
-from node_agent.health.standing import Standing
+from node_agent.health.report import Standing
 from node_agent.identity import Identity, keep_known, with_trust
 from node_agent.images.buildah import Images
-from node_agent.log_forwarding import Forwarder
-from node_agent.logs import Logs, limits
+from node_agent.interfaces import Paths
+from node_agent.logs.forwarding import Forwarder
+from node_agent.logs.log_files import Logs, limits
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
-from node_agent.ports import Paths
-from node_agent.reach import Reach
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
 from node_agent.session import Outbox, Session
-from node_agent.storage import Storage
-from node_agent.volumes.direct import Direct
-from node_agent.volumes.still import Stillness
+from node_agent.storage.task_storage import Storage
+from node_agent.stream_handlers import Answers
+from node_agent.task.containers import Containers
+from node_agent.volumes.freeze import Stillness
+from node_agent.volumes.peer_transfer import Direct
 from node_agent.worker import Worker
-from pyswarm import docker_socket, human, nodeconfig, pki, supervisor, telemetry, tmpfs
 from pyswarm.clock import SystemClock, in_step
 from pyswarm.concurrency import apart
+from pyswarm.docker import human
 from pyswarm.errors import Fatal, Invalid, PyswarmError, Removed
-from pyswarm.limits import (
+from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
+from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
     outlive_lack_of_threads,
     raise_file_limit,
     raise_inotify_limit,
 )
-from pyswarm.nodeconfig import NodeConfig, Trouble, keep_trouble
+from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
+from pyswarm.host.spans import timed, write_on_signal
 from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState
-from pyswarm.rpc import TLS
-from pyswarm.spans import timed, write_on_signal
 from pyswarm.specs import NodeSpec
+from pyswarm.status import docker_socket
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 
@@ -250,12 +254,12 @@ class Agent:
         while True:
             await asyncio.sleep(in_step(ADDRESS_PERIOD))
             former, found = found, {}
-            if not moving.is_here(self._config.data_path_addr):
-                found = await asyncio.to_thread(moving.other_addresses, self._config)
+            if not address_change.is_here(self._config.data_path_addr):
+                found = await asyncio.to_thread(address_change.other_addresses, self._config)
             looks = looks + 1 if found and found == former else 0
-            if looks >= moving.LOOKS[self._config.role]:
+            if looks >= address_change.LOOKS[self._config.role]:
                 self._keep(**found)
-                moving.begin_anew(self._config)
+                address_change.begin_anew(self._config)
 
     async def _follow_port(self) -> None:
         """Have networks on the cluster's port, should that change."""

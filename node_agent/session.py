@@ -35,7 +35,7 @@ from pyswarm.api import (
 from pyswarm.clock import Clock, in_step
 from pyswarm.concurrency import apart
 from pyswarm.errors import PyswarmError, Removed, Unavailable
-from pyswarm.leader_search import LeaderSearch
+from pyswarm.host.telemetry import leaves
 from pyswarm.objects import (
     Assignments,
     ContainerStats,
@@ -45,8 +45,8 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
-from pyswarm.rpc import TLS, Stub, channel
-from pyswarm.telemetry import leaves
+from pyswarm.transport.leader_search import LeaderSearch
+from pyswarm.transport.rpc import TLS, Stub, channel
 
 log = logging.getLogger(__name__)
 

@@ -16,7 +16,7 @@ from contextlib import suppress
 from node_agent.session import Session
 from node_agent.worker import Worker
 from pyswarm.concurrency import beside
-from pyswarm.daemons import systemd_runs
+from pyswarm.host.daemons import systemd_runs
 
 _PROMISE = 60
 """Seconds for which systemd is asked to wait, again and again."""

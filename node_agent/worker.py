@@ -15,12 +15,12 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from node_agent import lifecycle
-from node_agent.lifecycle import Stopping
-from node_agent.ports import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
-from node_agent.records import Records, Remembered
-from node_agent.supervisor import AS_IT_SAYS, Supervisor, attempt
-from node_agent.task_context import Dependencies, NodeContext, WorkerOptions
+from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
+from node_agent.task import lifecycle
+from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
+from node_agent.task.lifecycle import Stopping
+from node_agent.task.records import Records, Remembered
+from node_agent.task.supervisor import AS_IT_SAYS, Supervisor, attempt
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal

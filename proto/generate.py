@@ -4,7 +4,8 @@
     python proto/generate.py --check   exit 1 if anything would change
 
 A field keeps its number for ever: numbers are read back from the file that is there, a new field takes the
-next free one, and a removed field's number and name are reserved. Rules of the mapping are in pyswarm/wire.py.
+next free one, and a removed field's number and name are reserved. Rules of the mapping are in
+pyswarm/transport/wire.py.
 """
 
 from __future__ import annotations
@@ -23,11 +24,12 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent
 sys.path.insert(0, str(ROOT))
 
-from pyswarm import api, objects, specs, wire  # noqa: E402
+from pyswarm import api, objects, specs  # noqa: E402
+from pyswarm.transport import wire  # noqa: E402
 
 FILES = {
     "objects": (specs, objects),
-    "api": (api.control, api.people, api.streams, api.figures, api.dispatcher, api.membership),
+    "api": (api.control, api.users, api.streams, api.usage, api.dispatcher, api.membership),
 }
 HEADER = """// {title}
 // Kept in step with {modules} by proto/generate.py, which never changes a number.

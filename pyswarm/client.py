@@ -54,7 +54,6 @@ from pyswarm.api import (
     UnlockRequest,
     UpdateRequest,
 )
-from pyswarm.counts import ServiceCounts, counts_of
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Cluster,
@@ -80,11 +79,12 @@ from pyswarm.specs import (
     ServiceSpec,
     VolumeSpec,
 )
+from pyswarm.status.replica_counts import ServiceCounts, counts_of
 
 if TYPE_CHECKING:
-    from pyswarm.local_calls import LocalStub
-    from pyswarm.news import News
-    from pyswarm.rpc import TLS, Peer, Stub
+    from pyswarm.remote.change_notifier import News
+    from pyswarm.transport.rpc import TLS, Peer, Stub
+    from pyswarm.transport.sync_grpc import LocalStub
 
 ObjectT = TypeVar("ObjectT", bound=Object)
 
@@ -128,7 +128,7 @@ def unbox(answer: ObjectBox) -> Object:
 
 
 def _connected(target: str, tls: TLS | None, timeout: float) -> Stub:
-    from pyswarm.rpc import Stub, channel
+    from pyswarm.transport.rpc import Stub, channel
 
     return Stub(channel(target, tls=tls), timeout)
 
@@ -159,7 +159,7 @@ class Client:
         except PermissionError:
             there = True
         if there and not os.access(socket, os.R_OK | os.W_OK):
-            from pyswarm.nodeconfig import SOCKET_GROUP
+            from pyswarm.host.nodeconfig import SOCKET_GROUP
 
             raise PermissionDenied(
                 f"permission denied while trying to connect to the pyswarm manager at unix://{socket}: use sudo, or "
@@ -172,7 +172,7 @@ class Client:
             )
         if not at_once:
             return cls(f"unix:{socket}", timeout=timeout)
-        from pyswarm.local_calls import LocalStub
+        from pyswarm.transport.sync_grpc import LocalStub
 
         return cls(f"unix:{socket}", stub=LocalStub(socket, timeout))
 
@@ -454,8 +454,9 @@ class Client:
         return self._stub.stream("Control.Events", request)
 
     async def news(self, *filters: tuple[str, str]) -> None:
-        """Return when it is worth another look at what passes these filters of events; see `pyswarm.news`."""
-        from pyswarm.news import News
+        """Return when it is worth another look at what passes these filters of events; see
+        `pyswarm.remote.change_notifier`."""
+        from pyswarm.remote.change_notifier import News
 
         if filters not in self._news:
             self._news[filters] = News(lambda: self.events(filters, snapshot=True, brief=True))
@@ -468,7 +469,7 @@ class Client:
     def logs(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
         """Whole lines, each with its newline; but for the last one of a task that ended without, and for those of
         more than a mebibyte."""
-        from pyswarm.log_batches import unpacked  # it needs what most commands do without
+        from pyswarm.logs.batches import unpacked  # it needs what most commands do without
 
         return whole_lines(unpacked(self.log_batches(request)))
 

@@ -1,7 +1,7 @@
 """The error family: one root, a subclass for each thing the caller can do about it.
 
 The message says what is wrong, where, and the way out. gRPC codes, HTTP codes and exit codes are mapped
-from the class in one place each (`pyswarm.rpc`, `engine_api.structs`, `cli.main`).
+from the class in one place each (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`).
 """
 
 from __future__ import annotations

@@ -13,7 +13,6 @@ from enum import IntEnum
 from functools import cache
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.specs import (
     ClusterSpec,
     ConfigSpec,
@@ -31,6 +30,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.transport.message import Message, dataclass
 
 
 class TaskState(IntEnum):
@@ -383,8 +383,8 @@ class Task(Message):
 
 
 def up_to_date(service: Service, task: Task) -> bool:
-    """`pyswarm.up_to_date.up_to_date`, where programs of earlier releases look for it."""
-    from pyswarm import up_to_date as answers
+    """`pyswarm.status.up_to_date.up_to_date`, where programs of earlier releases look for it."""
+    from pyswarm.status import up_to_date as answers
 
     return answers.up_to_date(service, task)
 
@@ -418,7 +418,7 @@ MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeMove(Message):
-    """A volume's way to another node: see `manager.orchestrator.moves`."""
+    """A volume's way to another node: see `manager.orchestrator.volume_migration`."""
 
     to: str
     """The node that is to be its home."""
@@ -597,7 +597,7 @@ class User(Message):
     name: str
     grants: tuple[Grant, ...] = ()
     password: bytes = b""
-    """Its digest (see `manager.control.passwords`), sealed; empty when they cannot sign in on the page."""
+    """Its digest (see `manager.control.auth.passwords`), sealed; empty when they cannot sign in on the page."""
     sessions: tuple[SignedIn, ...] = ()
     created_at: float = 0.0
 

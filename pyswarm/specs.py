@@ -15,9 +15,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import field, replace
 from typing import Literal
 
-from pyswarm.choices import AUTOSCALE_METRICS as AUTOSCALE_METRICS
-from pyswarm.choices import KEEP as KEEP
-from pyswarm.message import Message, dataclass
+from pyswarm.transport.message import Message, dataclass
+from pyswarm.validation.choices import AUTOSCALE_METRICS as AUTOSCALE_METRICS
+from pyswarm.validation.choices import KEEP as KEEP
 
 StrMap = Mapping[str, str]
 
@@ -575,7 +575,8 @@ class VolumeSpec(Message):
     labels: StrMap = field(default_factory=_map)
     driver: Driver = field(default_factory=lambda: Driver(name="local"))
     per_node: bool | None = None
-    """Whether each node that runs a task with it has its own. None: as the rules of `manager.scheduler.homes` say."""
+    """Whether each node that runs a task with it has its own. None: as the rules of `manager.scheduler.volume_affinity`
+    say."""
     copies: int = 0
     """Nodes that are to have its data: its home, and for more than 1 others with a recent copy."""
     every: float = 0.0

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node_agent.ports import (
+from node_agent.interfaces import (
     BindMount,
     ExecEvent,
     ExecInput,

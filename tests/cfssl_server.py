@@ -16,8 +16,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
 
-from pyswarm import pki
 from pyswarm.specs import ExternalCA
+from pyswarm.transport import pki
 
 _ROLES: dict[str, pki.Role] = {
     "swarm-manager": "manager",

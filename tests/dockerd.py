@@ -12,7 +12,7 @@ from pathlib import Path
 import docker
 from docker.errors import DockerException
 
-from node_agent.mounts import unmount_below
+from node_agent.storage.mounts import unmount_below
 from tests.compose.differ import oracle
 from tests.e2e.cluster import until
 

@@ -18,8 +18,8 @@ from manager.raft.membership import Membership
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Unavailable
-from pyswarm.pki import KeyPair, Subject, create_root, issue
-from pyswarm.rpc import TLS
+from pyswarm.transport.pki import KeyPair, Subject, create_root, issue
+from pyswarm.transport.rpc import TLS
 
 CLUSTER = "testcluster"
 

@@ -38,7 +38,7 @@ from manager.store.layout import (
 )
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Config, Kind, Object, Secret, unique_name
-from pyswarm.wire import with_version
+from pyswarm.transport.wire import with_version
 
 
 @dataclass(slots=True)

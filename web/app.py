@@ -14,24 +14,24 @@ from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied, PyswarmError
 from web import (
     assets,
+    csrf,
     deploying,
-    figures,
-    guards,
     logs,
     nodes,
     objects,
-    payloads,
-    people,
+    secrets_configs,
     services,
     shell,
     stacks,
     state,
     terminal,
     timeline,
+    usage,
+    users,
     volumes,
 )
 from web.auth import Authenticator
-from web.call import Call, Route, answer, read_object, refusal
+from web.request import Call, Route, answer, read_object, refusal
 
 log = logging.getLogger(__name__)
 
@@ -45,13 +45,13 @@ GRACE = 1.0
 ROUTES: tuple[Route, ...] = (
     *state.ROUTES,
     *objects.ROUTES,
-    *figures.ROUTES,
+    *usage.ROUTES,
     *stacks.ROUTES,
     *services.ROUTES,
     *nodes.ROUTES,
     *volumes.ROUTES,
-    *payloads.ROUTES,
-    *people.ROUTES,
+    *secrets_configs.ROUTES,
+    *users.ROUTES,
     *logs.ROUTES,
     *deploying.ROUTES,
     *shell.ROUTES,
@@ -63,13 +63,13 @@ ROUTES: tuple[Route, ...] = (
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-def application(auth: Authenticator, clock: Clock, hosts: guards.Hosts = guards.here) -> web.Application:
+def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.here) -> web.Application:
     """The page, for whom `auth` lets in, under the names that `hosts` knows."""
 
     @web.middleware
     async def guarded(request: web.Request, handler: Next) -> web.StreamResponse:
         try:
-            guards.check(request, hosts)
+            csrf.check(request, hosts)
             return await handler(request)
         except PyswarmError as error:
             return refusal(http_status(error), str(error))
@@ -176,7 +176,7 @@ async def _nothing(request: web.Request) -> web.StreamResponse:
 
 async def _introduce(request: web.Request, response: web.StreamResponse) -> None:
     del request
-    for name, value in guards.HEADERS.items():
+    for name, value in csrf.HEADERS.items():
         response.headers.setdefault(name, value)
     response.headers.setdefault("Cache-Control", "no-store")
     response.headers["Server"] = "pyswarm"

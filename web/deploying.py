@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING, Any, cast
 from aiohttp import web
 
 from pyswarm.concurrency import beside, until_first
-from pyswarm.convergence.progress import Progress
-from pyswarm.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
 from pyswarm.errors import Invalid
-from pyswarm.stacks import action_line, check_name
-from web.call import Call, Route, answer
+from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
+from pyswarm.validation.stacks import action_line, check_name
+from web.request import Call, Route, answer
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -256,11 +256,11 @@ class _Latest:
         self.changed = asyncio.Event()
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """See `pyswarm.convergence.wait.View`."""
+        """See `pyswarm.status.convergence.wait.View`."""
         self._say({"services": [_shown(each) for each in found], "waiting": round(waiting)})
 
     def finish(self, found: Sequence[Progress]) -> None:
-        """See `pyswarm.convergence.wait.View`."""
+        """See `pyswarm.status.convergence.wait.View`."""
         self._say({"services": [_shown(each) for each in found], "waiting": 0, "done": notes(found)})
 
     def _say(self, message: dict[str, Any]) -> None:

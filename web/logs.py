@@ -18,8 +18,8 @@ from aiohttp import web
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import beside, together
 from pyswarm.errors import Invalid
-from pyswarm.log_lines import Prefix, chosen, lines
-from web.call import Call, Route, Socket, answer
+from pyswarm.logs.lines import Prefix, chosen, lines
+from web.request import Call, Route, Socket, answer
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

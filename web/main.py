@@ -1,6 +1,6 @@
 """The process that serves the page on a manager: `python -m web.main STATE_DIR CONTROL page=FD`.
 
-The manager starts it with the listening socket (`manager.page_socket`) when somebody comes. It asks the manager over
+The manager starts it with the listening socket (`manager.ui_socket`) when somebody comes. It asks the manager over
 its control API, and ends when nobody has been connected for a while.
 """
 
@@ -17,13 +17,13 @@ from weakref import WeakSet
 
 from aiohttp import web
 
-from pyswarm import nodeconfig, telemetry
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import until_terminated
 from pyswarm.errors import Fatal
-from pyswarm.limits import raise_file_limit
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host import nodeconfig, telemetry
+from pyswarm.host.limits import raise_file_limit
+from pyswarm.host.nodeconfig import NodeConfig
 from web.app import application, serving
 from web.password_auth import PasswordAuth
 

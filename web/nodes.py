@@ -8,11 +8,11 @@ from typing import Any, cast
 from aiohttp import web
 
 from pyswarm.api import JoinTokensResponse, RotateRequest
+from pyswarm.api.node_commands import DiskUse
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import DiskUse
-from pyswarm.nodes import ask
 from pyswarm.objects import Node
-from web.call import Call, Route, answer
+from pyswarm.remote.node_client import ask
+from web.request import Call, Route, answer
 
 
 async def _change(call: Call, **changes: Any) -> web.Response:

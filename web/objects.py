@@ -8,8 +8,8 @@ from aiohttp import web
 
 from pyswarm.errors import NotFound
 from pyswarm.objects import KINDS, Kind
-from web.call import Call, Route, answer
-from web.plain import whole
+from web.request import Call, Route, answer
+from web.serialize import whole
 
 
 async def one(call: Call) -> web.StreamResponse:

@@ -14,7 +14,7 @@ from pyswarm.client import Client
 from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant
-from pyswarm.rpc import Peer
+from pyswarm.transport.rpc import Peer
 from web.auth import Person, highest
 
 FRESH = 5.0

@@ -9,7 +9,7 @@ from aiohttp import web
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
-from web.call import Call, Route, answer
+from web.request import Call, Route, answer
 
 MOST = 100_000
 """Replicas that can be asked for at once."""

@@ -9,8 +9,8 @@ from aiohttp import web
 
 from pyswarm.api import ExecStart
 from pyswarm.errors import Invalid
-from pyswarm.session import Session, running_task
-from web.call import Call, Route, Socket, read_object
+from pyswarm.remote.terminal_session import Session, running_task
+from web.request import Call, Route, Socket, read_object
 
 SHELL = ("/bin/sh", "-c", "command -v bash >/dev/null 2>&1 && exec bash || exec sh")
 """bash where the image has it."""
@@ -31,7 +31,7 @@ class _Browser:
         self._drawn = asyncio.Event()
 
     async def write(self, stream: str, data: bytes) -> None:
-        """See `pyswarm.session.Person`."""
+        """See `pyswarm.remote.terminal_session.Person`."""
         del stream
         while self._on_the_way > AHEAD:
             self._drawn.clear()
@@ -40,7 +40,7 @@ class _Browser:
         await self._socket.send_bytes(data)
 
     async def read(self) -> bytes:
-        """See `pyswarm.session.Person`."""
+        """See `pyswarm.remote.terminal_session.Person`."""
         async for message in self._messages:
             if isinstance(message, bytes):
                 if message:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from web.call import Call, Route, answer
+from web.request import Call, Route, answer
 
 
 async def remove(call: Call) -> web.StreamResponse:

@@ -14,7 +14,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import beside
 from pyswarm.errors import PermissionDenied, Unavailable
 from web.auth import Authenticator, Person
-from web.call import Call, Route
+from web.request import Call, Route
 from web.watch import INVITED, Watch
 
 

@@ -14,8 +14,8 @@ from aiohttp import web
 
 from pyswarm.errors import NotFound
 from web.assets import PLACE, sent
-from web.call import Call, Route
-from web.guards import POLICY
+from web.csrf import POLICY
+from web.request import Call, Route
 
 FRAMED: Mapping[str, str] = {
     "Content-Security-Policy": POLICY.replace("style-src 'self'", "style-src 'self' 'unsafe-inline'").replace(

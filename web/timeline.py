@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 from aiohttp import web
 
 from pyswarm.concurrency import together
-from web.call import Call, Route
-from web.happenings import Narrator
+from web.event_text import Narrator
+from web.request import Call, Route
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -6,8 +6,8 @@ from aiohttp import web
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
-from pyswarm.volumes import Copy, all_copies, remove_volume
-from web.call import Call, Route, answer
+from pyswarm.remote.volumes import Copy, all_copies, remove_volume
+from web.request import Call, Route, answer
 
 
 async def copies(call: Call) -> web.StreamResponse:

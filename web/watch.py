@@ -14,17 +14,17 @@ from dataclasses import dataclass, replace
 from sys import intern
 from typing import Any, cast
 
-from pyswarm import explaining
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, beside
-from pyswarm.convergence.progress import Progress, assess
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
-from pyswarm.tasks import WENT_WRONG
-from pyswarm.up_to_date import Known
-from web.plain import brief
+from pyswarm.status import diagnosis
+from pyswarm.status.convergence.progress import Progress, assess
+from pyswarm.status.tasks import WENT_WRONG
+from pyswarm.status.up_to_date import Known
+from web.serialize import brief
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +50,7 @@ class Said:
     """What there is to say of a service, a node or a volume."""
 
     progress: Mapping[str, Any] | None
-    answer: explaining.Answer | None
+    answer: diagnosis.Answer | None
     """None where all is well."""
     going: bool = False
     """Whether nothing is wrong with it so far: it is on its way."""
@@ -286,7 +286,7 @@ class Watch:
             elif isinstance(obj, Node):
                 self._say((kind, id), self._of_node(obj, on[id]))
             elif isinstance(obj, Volume):
-                answer = explaining.volume(obj, self._cluster(()))
+                answer = diagnosis.volume(obj, self._cluster(()))
                 self._say((kind, id), Said(None, None if answer.well else answer))
 
     def _say(self, ref: Ref, said: Said) -> None:
@@ -298,24 +298,24 @@ class Watch:
             viewer.news.set()
 
     def _of_node(self, node: Node, tasks: Sequence[Task]) -> Said:
-        answer = explaining.node(node, self._cluster(tasks))
+        answer = diagnosis.node(node, self._cluster(tasks))
         ready = node.status.state == NodeState.READY
         mild = ready and not any(each.severe for each in node.description.findings)
         return Said(None, None if answer.well else answer, going=mild)
 
-    def _cluster(self, tasks: Sequence[Task]) -> explaining.Cluster:
+    def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
         known = Known(
             cast("dict[str, Node]", self._objects.get("node", {})),
             cast("dict[str, Service]", self._objects.get("service", {})),
         )
         volumes = cast("dict[str, Volume]", self._objects.get("volume", {})).values()
-        return explaining.Cluster(known=known, tasks=tasks, now=self._clock.now(), volumes=volumes)
+        return diagnosis.Cluster(known=known, tasks=tasks, now=self._clock.now(), volumes=volumes)
 
     def _of_service(self, service: Service) -> Said:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
         progress = assess(service, tasks, cluster.now, cluster.known)
-        answer = explaining.judged(service, tasks, progress, cluster)
+        answer = diagnosis.judged(service, tasks, progress, cluster)
         lagging = [
             {"name": each.name, "state": each.state, "reason": each.reason, "task": each.task_id}
             for each in progress.lagging

@@ -164,7 +164,7 @@ def _pinned_name(image: str) -> str:
     from cli.credentials import registry_auth
     from node_agent.images.auth import decode_header
     from node_agent.images.registry import Registry
-    from pyswarm.references import parse
+    from pyswarm.images.references import parse
 
     reference = parse(image)
     if reference.digest:
@@ -206,7 +206,7 @@ def _listed(project: Project, kind: str) -> str:
 
 
 def _variables(found: Sequence[Variable], format: str) -> str:
-    from cli.table import aligned
+    from cli.output.table import aligned
 
     if format in ("json", "yaml"):
         shown = {

@@ -12,13 +12,13 @@ from typing import IO
 
 import click
 
+from cli.commands.execute import output
 from cli.compose.files import settings
 from cli.compose.session import ComposeCommand, Scope, in_project, say
 from cli.compose.state import containers
-from cli.execute import output
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.host.unpacking import unpack_data
 from pyswarm.objects import Task
-from pyswarm.unpacking import unpack_data
 
 
 class NotCopied(PyswarmError):

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 import click
 
-from cli import values
 from cli.app import warn
 from cli.compose import local as local
 from cli.compose.files import settings
@@ -17,11 +16,12 @@ from cli.compose.services import discard, halt
 from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
 from cli.compose.state import containers, is_one_off, short_name
 from cli.compose.wait import signal_tasks
-from pyswarm import nodes
+from cli.parsing import values
+from pyswarm.api.node_commands import Pause, RemoveImages
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.labels import KEPT_OF
-from pyswarm.node_commands import Pause, RemoveImages
 from pyswarm.objects import SLOT_OF_LABEL, Kind, TaskState, Volume
+from pyswarm.remote import node_client
 from pyswarm.specs import STACK_LABEL
 
 
@@ -120,7 +120,7 @@ def _reason_to_keep(scope: Scope, volume: Volume, external: set[str]) -> str:
 
 
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
-    from pyswarm.volumes import remove_volume
+    from pyswarm.remote.volumes import remove_volume
 
     for each in await scope.client.volumes():
         if each.spec.labels.get(STACK_LABEL) != scope.name:
@@ -145,7 +145,7 @@ async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
         if settings().dry_run:
             continue
         try:
-            await nodes.ask(scope.client, RemoveImages(references=(name,)), node=await scope.node())
+            await node_client.ask(scope.client, RemoveImages(references=(name,)), node=await scope.node())
         except NotFound:
             continue
         except PyswarmError as error:
@@ -200,7 +200,7 @@ async def _paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
         if settings().dry_run:
             say("Container", each.name, verb)
             continue
-        await nodes.ask(scope.client, Pause(task=each.task.id, paused=paused), node=each.task.node_id)
+        await node_client.ask(scope.client, Pause(task=each.task.id, paused=paused), node=each.task.node_id)
         say("Container", each.name, f"{verb.removesuffix('ing')}ed")
 
 

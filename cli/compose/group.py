@@ -11,7 +11,7 @@ from cli.compose.files import Settings, Sources, explained, remember, show_warni
 from cli.compose.session import ComposeCommand, refuse
 from cli.lazy import Entry, LazyGroup, option_set
 
-_UP, _LOOK, _RUN = "cli.compose.up", "cli.compose.look", "cli.compose.run"
+_UP, _LOOK, _RUN = "cli.compose.up", "cli.compose.ps", "cli.compose.run"
 _IMAGES = "cli.compose.images"
 _ENTRIES = {
     "attach": Entry(

@@ -8,16 +8,18 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import credentials, values
+from cli import credentials
 from cli.app import warn
 from cli.compose.files import settings
 from cli.compose.local import checked, closure, only
 from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, say, specs_of
 from cli.compose.state import containers
-from cli.table import Layout, formatted, row
-from pyswarm import human, nodes
+from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
+from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, PyswarmError
-from pyswarm.node_commands import InspectImage, PullImage, PushImage
+from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs
@@ -31,7 +33,7 @@ IMAGES = Layout(
 async def image_id(scope: Scope, reference: str) -> str:
     """The id of an image on the project's node; "" when it is not there."""
     try:
-        found = await nodes.ask(scope.client, InspectImage(name=reference), node=await scope.node())
+        found = await node_client.ask(scope.client, InspectImage(name=reference), node=await scope.node())
     except NotFound:
         return ""
     return str(found.get("Id", ""))
@@ -44,7 +46,7 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
 
 async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
     """Build on the project's node, one after the other."""
-    from cli.stack import build_one
+    from cli.commands.stack import build_one
     from compose.builds import in_order
 
     for each in in_order(builds):
@@ -60,7 +62,7 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
     if settings().dry_run:
         return
     asked = PullImage(reference=reference, auth=credentials.registry_auth(reference))
-    await nodes.ask(scope.client, asked, node=await scope.node())
+    await node_client.ask(scope.client, asked, node=await scope.node())
     if not quiet:
         say("Image", reference, "Pulled")
 
@@ -165,7 +167,7 @@ async def build(
     specs = _selected(scope, names, with_dependencies)
     if not specs.builds:
         warn("no services to build")
-    from cli.image import build_args as arguments
+    from cli.commands.image import build_args as arguments
     from compose.builds import in_order
 
     for each in in_order(build_all_services(specs.builds)):
@@ -250,7 +252,7 @@ async def _push(scope: Scope, image: str) -> None:
     if settings().dry_run:
         return
     asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
-    await nodes.ask(scope.client, asked, node=await scope.node())
+    await node_client.ask(scope.client, asked, node=await scope.node())
     say("Image", reference, "Pushed")
 
 
@@ -265,7 +267,7 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
     for each in containers(scope.chosen(names), scope.tasks):
         reference = each.task.spec.container.image
         try:
-            found = await nodes.ask(scope.client, InspectImage(name=reference), node=each.task.node_id)
+            found = await node_client.ask(scope.client, InspectImage(name=reference), node=each.task.node_id)
         except NotFound:
             continue
         name, _, tag = reference.partition("@")[0].rpartition(":")
@@ -289,6 +291,6 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
 
 def _created(value: Any) -> float:
     """When an image was made, from the text or the number that its node gave."""
-    from pyswarm.moments import parse_rfc3339
+    from pyswarm.docker.time_parsing import parse_rfc3339
 
     return parse_rfc3339(value) if isinstance(value, str) and value else float(value or 0)

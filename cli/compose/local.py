@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
+from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.labels import PROJECT_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     Mount,

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cli import logs as plain
 from cli.app import warn
+from cli.commands import logs as plain
 from cli.compose.session import ComposeCommand, Scope, coloured, in_project
 from cli.compose.state import colour, containers, is_one_off, short_name, slots
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import NotFound, Unavailable
-from pyswarm.log_position import Position
+from pyswarm.logs.position import Position
 from pyswarm.objects import Service
 
 if TYPE_CHECKING:

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli import values
 from cli.compose import local as local
 from cli.compose.files import settings
 from cli.compose.images import prepare
@@ -27,14 +26,16 @@ from cli.compose.services import UpOptions, bring, request
 from cli.compose.session import ComposeCommand, Scope, in_project, note, say, specs_of
 from cli.compose.state import containers, exit_code, stage
 from cli.compose.wait import NotStarted, blocked
+from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
-from pyswarm import capabilities, nodes
 from pyswarm.api import ExecStart
+from pyswarm.api.node_commands import Kill
 from pyswarm.concurrency import Background, beside, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.node_commands import Kill
 from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.remote import node_client
 from pyswarm.specs import Mount, ServiceSpec
+from pyswarm.validation import capabilities
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -82,7 +83,7 @@ async def exec_command(
     argv: tuple[str, ...],
 ) -> int:
     """Execute a command in a running container."""
-    from cli.execute import attach
+    from cli.commands.execute import attach
 
     tty = not no_tty and not detach and terminals()
     if want_tty and not tty and not no_tty and not detach:
@@ -335,7 +336,7 @@ class _Foreground:
             work.cancel()
             return
         asked = Kill(task=self._task.id, signal=number.name)
-        self._sending.start(nodes.ask(self._scope.client, asked, node=self._task.node_id))
+        self._sending.start(node_client.ask(self._scope.client, asked, node=self._task.node_id))
 
     async def _work(self) -> int:
         while True:
@@ -359,8 +360,8 @@ class _Foreground:
             await self._scope.news()
 
     async def _attached(self, task: Task) -> int:
-        from cli.execute import attach
-        from pyswarm.detaching import DETACH_KEYS, Keys
+        from cli.commands.execute import attach
+        from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
 
         start = ExecStart(
             task=task.id,
@@ -408,8 +409,8 @@ async def attach_command(
     scope: Scope, detach_keys: str, index: int, no_stdin: bool, sig_proxy: bool, name: str
 ) -> int:
     """Attach local standard input, output, and error streams to a service's running container."""
-    from cli.execute import attach
-    from pyswarm.detaching import Keys
+    from cli.commands.execute import attach
+    from pyswarm.remote.detach_keys import Keys
 
     task = scope.running(name, index)
     container = task.spec.container
@@ -424,7 +425,7 @@ async def attach_command(
 
     def proxy(number: signal.Signals) -> None:
         asked = Kill(task=task.id, signal=number.name)
-        sending.start(nodes.ask(scope.client, asked, node=task.node_id))
+        sending.start(node_client.ask(scope.client, asked, node=task.node_id))
 
     try:
         with handling((*INTERRUPTS, signal.SIGHUP) if sig_proxy else (), proxy):

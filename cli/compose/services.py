@@ -6,8 +6,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import TYPE_CHECKING, Any
 
+from cli.compose import anonymous_volumes
 from cli.compose import local as local
-from cli.compose import unnamed
 from cli.compose.files import settings
 from cli.compose.images import prepare
 from cli.compose.provider import given, providers
@@ -24,12 +24,12 @@ from cli.compose.state import (
 )
 from cli.compose.wait import until_ended, until_started
 from cli.removal import until_gone
-from pyswarm import nodes
 from pyswarm.api import DeployAction, DeployRequest
-from pyswarm.node_commands import Restart
+from pyswarm.api.node_commands import Restart
 from pyswarm.objects import Service, alive
+from pyswarm.remote import node_client
 from pyswarm.specs import ServiceSpec
-from pyswarm.up_to_date import up_to_date
+from pyswarm.status.up_to_date import up_to_date
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
@@ -80,7 +80,7 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
     )
     project = scope.loaded()
     specs = local.localized(specs, project, await scope.node(), images)
-    specs = await unnamed.kept(scope, specs, images, renew=_renewed(options))
+    specs = await anonymous_volumes.kept(scope, specs, images, renew=_renewed(options))
     found = [] if options.no_start else providers(project, options.providers)
     if found:
         specs = given(specs, project, await provide(project, found, "up"))
@@ -113,7 +113,7 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
     return [each.id for each in mine]
 
 
-def _renewed(options: UpOptions) -> unnamed.Renewed:
+def _renewed(options: UpOptions) -> anonymous_volumes.Renewed:
     """What `up` was told of volumes without a name."""
     if not options.renew_anon_volumes:
         return "never"
@@ -238,7 +238,7 @@ async def restarted(scope: Scope, service: Service, grace: float | None = None) 
         return
     for each in again:
         say("Container", each.name, "Restarting")
-        await nodes.ask(scope.client, Restart(task=each.task.id, timeout=grace), node=each.task.node_id)
+        await node_client.ask(scope.client, Restart(task=each.task.id, timeout=grace), node=each.task.node_id)
         say("Container", each.name, "Started")
 
 
@@ -274,8 +274,8 @@ async def discard(
     if services and not settings().dry_run:
         await until_ended(scope, ids, grace=timeout, verb="Removed")
         await until_gone(scope.client, scope.name, services=ids)
-        await nodes.removal(scope.client, tasks)
+        await node_client.removal(scope.client, tasks)
         if volumes:
-            await unnamed.remove(scope, services, tasks)
+            await anonymous_volumes.remove(scope, services, tasks)
         for name in still:
             say("Container", name, "Removed")

@@ -138,7 +138,7 @@ class Scope:
     def running(self, name: str, index: int) -> Task:
         """The running task of a service, its `index`-th (0: the first). Raises NotFound."""
         from cli.compose.state import containers
-        from pyswarm import container_state
+        from pyswarm.status import container_state
 
         found = [each.task for each in containers(self.chosen([name]), self.tasks)]
         for each in found:

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from typing import Literal
 
 from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
-from pyswarm import human
+from pyswarm.docker import human
 from pyswarm.objects import Service, Task, TaskState, terminal
-from pyswarm.restarts import followed
 from pyswarm.specs import STACK_LABEL, ServiceSpec
-from pyswarm.tasks import by_slot, last_made
+from pyswarm.status.restarts import followed
+from pyswarm.status.tasks import by_slot, last_made
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
 """`failed` never had a process: its image is missing, a mount cannot be made, ..."""

@@ -11,15 +11,15 @@ from cli.app import warn
 from cli.compose.session import Scope, say
 from cli.compose.state import Container, container_of, containers, exit_code, of_service, stage, wants
 from cli.removal import heard_of
-from pyswarm import nodes
-from pyswarm.convergence.giving_up import STANDSTILL
+from pyswarm.api.node_commands import Kill
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.hindrances import steady, waits_for
-from pyswarm.node_commands import Kill
 from pyswarm.objects import Service, Task, TaskState, alive
-from pyswarm.restarts import fails_each_time
-from pyswarm.tasks import age_order, fits_nowhere, slot_key
-from pyswarm.up_to_date import up_to_date
+from pyswarm.remote import node_client
+from pyswarm.status.convergence.deadline import STANDSTILL
+from pyswarm.status.pending_reasons import steady, waits_for
+from pyswarm.status.restarts import fails_each_time
+from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
+from pyswarm.status.up_to_date import up_to_date
 
 PATIENCE = 5.0
 """Seconds after which people are told what is waited for."""
@@ -307,7 +307,7 @@ async def signal_tasks(scope: Scope, tasks: Sequence[Task], signal: str) -> list
         if not task.node_id or task.status.state < TaskState.STARTING:
             continue
         try:
-            await nodes.ask(scope.client, Kill(task=task.id, signal=signal), node=task.node_id)
+            await node_client.ask(scope.client, Kill(task=task.id, signal=signal), node=task.node_id)
             reached.append(task.id)
         except NotFound:
             continue

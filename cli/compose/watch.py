@@ -23,7 +23,8 @@ from typing import IO, TYPE_CHECKING, Literal
 
 import click
 
-from cli.archive import excluded, ignored_by
+from cli.builds.context_archive import excluded, ignored_by
+from cli.commands.execute import output
 from cli.compose import local as local
 from cli.compose.copy import NotCopied, owned_by_root, unpack
 from cli.compose.files import settings
@@ -31,7 +32,6 @@ from cli.compose.services import UpOptions, bring, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_of
 from cli.compose.state import containers, short_name, stage, wants
 from cli.compose.wait import until_started
-from cli.execute import output
 from pyswarm.errors import Invalid, PyswarmError
 
 if TYPE_CHECKING:
@@ -189,7 +189,7 @@ class Tree:
     """Directories and all below them under inotify; `changed` holds the paths that changed."""
 
     def __init__(self, roots: Iterable[str]) -> None:
-        from node_agent import inotify
+        from node_agent.logs import inotify
 
         self._inotify = inotify.Inotify()
         self._mask = inotify.CLOSE_WRITE | inotify.CREATE | inotify.MOVED_TO | _DELETE | _MOVED_FROM | _ATTRIB

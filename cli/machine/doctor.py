@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import App, current_app
-from cli.completion import complete
+from cli.commands.completion import complete
 from cli.lazy import GoCommand
-from cli.machine import fixing, tunnels
-from cli.wording import paragraph
+from cli.machine import doctor_fix, tunnels
+from cli.output.wrap import paragraph
+from pyswarm.api.node_commands import Examine, Way
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.node_commands import Examine, Way
-from pyswarm.nodes import ask
 from pyswarm.objects import Finding, Node, NodeState
+from pyswarm.remote.node_client import ask
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -40,7 +40,7 @@ def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
         found = app.run(lambda client: _examined(app, client, names, fix))
     else:
         if fix:
-            fixing.here(app.state_dir)
+            doctor_fix.here(app.state_dir)
         found = _here(app)
     for name, findings in found.items():
         click.echo(f"{name}: {'all is well' if not findings else f'{len(findings)} to look at'}")
@@ -63,7 +63,7 @@ def _here(app: App) -> Mapping[str, Sequence[Finding]]:
     import socket
 
     from node_agent import health
-    from pyswarm import nodeconfig
+    from pyswarm.host import nodeconfig
 
     config, more = None, ()
     with contextlib.suppress(NotFound):
@@ -81,7 +81,7 @@ async def _examined(
     nodes = await client.nodes()
     chosen = [await client.get(Node, name) for name in names] or nodes
     if fix:
-        await fixing.there(client, chosen)
+        await doctor_fix.there(client, chosen)
     answers = await asyncio.gather(*(_of(app, client, node, nodes) for node in chosen))
     found = {node.description.hostname or node.id: each for node, each in zip(chosen, answers, strict=True)}
     if names:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from node_agent.program import packing
+from node_agent.self_update import packing
 from pyswarm.errors import Invalid, NotFound
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q")

@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 
 from cli.machine import leaving
-from pyswarm import daemons, nodeconfig, telemetry, tmpfs
+from pyswarm.host import daemons, nodeconfig, telemetry, tmpfs
 
 
 def halt() -> None:

@@ -22,17 +22,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cli.machine import disk, leaving
-from pyswarm import nodeconfig, supervisor, tmpfs
 from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.daemons import (
-    last_words,
-    start,
-    stop,
-    systemd_runs,
-    wait_for,
-)
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.nodeconfig import CgroupDriver, NodeConfig, Ports
+from pyswarm.host import nodeconfig, supervisor, tmpfs
+from pyswarm.host.daemons import last_words, start, stop, systemd_runs, wait_for
+from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec, RaftSettings
 
 if TYPE_CHECKING:
@@ -283,7 +277,7 @@ def _availability(text: str) -> Any:  # Any: checked here, a Literal for the spe
 
 
 def _cluster_spec(options: InitOptions) -> ClusterSpec:
-    from pyswarm import validate
+    from pyswarm.validation import validate
 
     for pool in options.default_addr_pool:
         try:

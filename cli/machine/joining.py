@@ -17,12 +17,13 @@ from typing import cast
 from cli.machine import disk, initializing
 from manager.raft.etcd_process import find_etcd
 from manager.raft.versions import shown
-from pyswarm import daemons, nodeconfig, pki, tmpfs
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RootCAResponse
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Fatal, Invalid, PermissionDenied, Unavailable, Untrusted
-from pyswarm.nodeconfig import NodeConfig, write_private
-from pyswarm.rpc import TLS, Stub, channel
+from pyswarm.host import daemons, nodeconfig, tmpfs
+from pyswarm.host.nodeconfig import NodeConfig, write_private
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import TLS, Stub, channel
 
 TIMEOUT = 20.0
 """Seconds for each answer of the manager, and for managers that are just changing their leader."""

@@ -26,8 +26,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from pyswarm import supervisor
 from pyswarm.errors import Conflict, Fatal, Invalid, MissingProgram, NotFound, Unavailable
+from pyswarm.host import supervisor
 
 DIRECTORY = Path("/var/lib/pyswarm-lab")
 DEFAULT_NAME = "lab"

@@ -17,11 +17,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from pyswarm import nodeconfig, tmpfs
-from pyswarm.daemons import delete, stop, systemd_runs, wait_for
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
-from pyswarm.leader_search import LeaderSearch
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host import nodeconfig, tmpfs
+from pyswarm.host.daemons import delete, stop, systemd_runs, wait_for
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.transport.leader_search import LeaderSearch
 
 DEMOTE_TIMEOUT = 60.0
 """Seconds for a manager that leaves to be taken out of Raft and to become a worker."""
@@ -149,7 +149,7 @@ async def _demote_self(config: NodeConfig) -> bool:
 async def _tell(config: NodeConfig) -> bool:
     """Have the managers know that this node is gone. False where none of them takes it."""
     from pyswarm.api import Empty
-    from pyswarm.rpc import TLS, Stub, channel
+    from pyswarm.transport.rpc import TLS, Stub, channel
 
     search = LeaderSearch(config.managers)
     for address in search:

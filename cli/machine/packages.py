@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.machine import fetching
-from node_agent.program import packing
+from node_agent.self_update import packing
 from pyswarm.errors import Invalid, NotFound
 
 _VERSION = re.compile(r"\d+(\.\d+)*([a-z.+-][\w.+-]*)?")

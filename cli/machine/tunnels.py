@@ -6,10 +6,10 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from pyswarm.api.node_commands import End, Passed, Probe
 from pyswarm.errors import PyswarmError
-from pyswarm.node_commands import End, Passed, Probe
-from pyswarm.nodes import ask
 from pyswarm.objects import Finding, Node, NodeState
+from pyswarm.remote.node_client import ask
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

@@ -11,16 +11,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cli.machine import older
+from cli.machine import legacy_upgrade as older
 from cli.machine.packages import Packages
-from node_agent.program import packing
+from node_agent.self_update import packing
+from pyswarm.api.node_commands import DescribeProgram, Judge, TakePackage
+from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
 from pyswarm.concurrency import beside
 from pyswarm.errors import Conflict, Invalid, PyswarmError
-from pyswarm.node_commands import DescribeProgram, Judge, TakePackage
-from pyswarm.node_commands import Upgrade as Install
-from pyswarm.nodes import CHUNK, Say, ask
 from pyswarm.objects import Node, NodeState, TaskState
+from pyswarm.remote.node_client import CHUNK, Say, ask
 
 if TYPE_CHECKING:
     from pyswarm.client import Client

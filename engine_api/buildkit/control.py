@@ -19,11 +19,12 @@ from engine_api.buildkit.inputs import made
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import Session
-from engine_api.call import Backend
-from pyswarm import __version__, nodes
-from pyswarm.constraints import normal_architecture
+from engine_api.http.request import Backend
+from pyswarm import __version__
+from pyswarm.api.node_commands import PruneImages
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.node_commands import PruneImages
+from pyswarm.remote import node_client
+from pyswarm.validation.constraints import normal_architecture
 
 PATIENCE = 20.0
 """Seconds that the calls and the session of one build may come apart."""
@@ -104,7 +105,7 @@ class Builder:
         return pb.DiskUsageResponse()
 
     async def prune(self, asked: pb.Empty, context: Any) -> AsyncGenerator[pb.UsageRecord]:
-        done = await nodes.ask(self._backend.client, PruneImages(steps="old"))
+        done = await node_client.ask(self._backend.client, PruneImages(steps="old"))
         if done["deleted"]:
             yield pb.UsageRecord(id=f"{len(done['deleted'])} steps", size=done["reclaimed"])
 

@@ -13,20 +13,20 @@ from pathlib import Path
 
 from engine_api.buildkit import request
 from engine_api.buildkit.session import Session, packed, read
-from engine_api.call import Backend
-from pyswarm import nodes
-from pyswarm.dockerfiles import PACKED, agents, secrets
+from engine_api.http.request import Backend
+from pyswarm.api.node_commands import BuildImage, BuildSecret, build_secret
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import BuildImage, BuildSecret, build_secret
-from pyswarm.references import HUB_DOMAIN
-from pyswarm.registries import HUB, header
+from pyswarm.images.dockerfiles import PACKED, agents, secrets
+from pyswarm.images.references import HUB_DOMAIN
+from pyswarm.images.registries import HUB, header
+from pyswarm.remote import node_client
 
 Entries = AsyncGenerator[tuple[tarfile.TarInfo, bytes]]
 _LOCAL = "local:"
 
 
 async def made(
-    backend: Backend, session: Session, options: Mapping[str, str], asked: BuildImage, say: nodes.Say
+    backend: Backend, session: Session, options: Mapping[str, str], asked: BuildImage, say: node_client.Say
 ) -> str:
     """Build with the client's files; the image's id."""
     name = options.get("filename") or "Dockerfile"
@@ -37,9 +37,9 @@ async def made(
         raise Invalid(f"build context {local[0]}: a further folder needs a build whose own context is one")
     if remote.startswith(request.UPLOADED):
         async with aclosing(session.upload(remote.removeprefix(request.UPLOADED))) as data:
-            return (await nodes.ask(backend.client, replace(asked, dockerfile=name), data=data, say=say))[
-                "id"
-            ]
+            return (
+                await node_client.ask(backend.client, replace(asked, dockerfile=name), data=data, say=say)
+            )["id"]
     async with AsyncExitStack() as stack:
         texts: Mapping[str, bytes] = {}
         if not remote or options.get("dockerfilekey"):
@@ -52,7 +52,7 @@ async def made(
             asked = replace(asked, dockerfile_inline=text, auths=auths, secrets=private, ssh=ssh)
         if remote:
             asked = replace(asked, context=remote, dockerfile="" if texts else name)
-            return (await nodes.ask(backend.client, asked, say=say))["id"]
+            return (await node_client.ask(backend.client, asked, say=say))["id"]
         places = {key: f"{PACKED}/{number}" for number, key in enumerate(local)}
         further = {places[key]: contexts[key].removeprefix(_LOCAL) for key in local}
         asked = replace(asked, additional_contexts={**contexts, **places})
@@ -60,7 +60,7 @@ async def made(
             aclosing(_contexts(session, texts.get(f"{name}.dockerignore"), further)) as files,
             aclosing(packed(files)) as data,
         ):
-            return (await nodes.ask(backend.client, asked, data=data, say=say))["id"]
+            return (await node_client.ask(backend.client, asked, data=data, say=say))["id"]
 
 
 async def _texts(session: Session, directory: str, *names: str) -> Mapping[str, bytes]:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from pyswarm.dockerfiles import bases, ignored
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import BuildImage
-from pyswarm.references import registry_of, tagged
+from pyswarm.images.dockerfiles import bases, ignored
+from pyswarm.images.references import registry_of, tagged
 
 FRONTEND = "dockerfile.v0"
 UPLOADED = "http://buildkit-session"

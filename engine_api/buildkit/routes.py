@@ -14,8 +14,8 @@ from aiohttp import web
 from engine_api.buildkit.control import Builder, handlers
 from engine_api.buildkit.session import Session
 from engine_api.buildkit.tunnel import Hijacked, calling
-from engine_api.call import Backend, Call, Route
-from engine_api.streams import take_over
+from engine_api.http.request import Backend, Call, Route
+from engine_api.http.streams import take_over
 from pyswarm.errors import Invalid
 
 SESSION = "X-Docker-Expose-Session-Uuid"

@@ -21,7 +21,7 @@ import grpc.aio
 from engine_api.buildkit.pb import messages_pb2 as pb
 from pyswarm.concurrency import beside, first_result, until_first
 from pyswarm.errors import Invalid, Unavailable
-from pyswarm.references import serving_host
+from pyswarm.images.references import serving_host
 
 T = TypeVar("T")
 _AHEAD = 16 * 1024 * 1024

@@ -15,7 +15,7 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from engine_api.streams import Taken
+from engine_api.http.streams import Taken
 from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import Unavailable
 

@@ -9,15 +9,15 @@ from contextlib import contextmanager
 
 from aiohttp import web
 
-from engine_api import handover
-from engine_api.call import Call, Route, done
-from engine_api.containers.look import find, live
+from engine_api.containers import archive_socket
+from engine_api.containers.logs_stats import find, live
 from engine_api.containers.view import Container
-from engine_api.deeds import in_container
-from engine_api.progress import body, sent
-from pyswarm import nodes
+from engine_api.events.local_events import in_container
+from engine_api.http.progress import body, sent
+from engine_api.http.request import Call, Route, done
+from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.node_commands import ReadFiles, StatFile, WriteFiles
+from pyswarm.remote import node_client
 
 STAT = "X-Docker-Container-Path-Stat"
 
@@ -50,7 +50,7 @@ async def _stat(call: Call, container: Container) -> dict[str, str]:
     """The header that describes the path. Raises NotFound."""
     with _named(call):
         asked = StatFile(**container.reference(), path=_path(call))
-        found = await nodes.ask(call.client, asked, node=container.node)
+        found = await node_client.ask(call.client, asked, node=container.node)
     return {STAT: base64.b64encode(json.dumps(found).encode()).decode()}
 
 
@@ -79,7 +79,7 @@ async def export(call: Call) -> web.StreamResponse:
 async def _read(
     call: Call, response: web.StreamResponse, asked: ReadFiles, container: Container
 ) -> web.StreamResponse:
-    if _is_here(call, container) and await handover.read(call, response, asked):
+    if _is_here(call, container) and await archive_socket.read(call, response, asked):
         return response
     return await sent(call, response, asked, node=container.node)
 
@@ -97,8 +97,8 @@ async def put(call: Call) -> web.Response:
         **container.reference(), path=_path(call), keep=call.flag("copyUIDGID"), any_kind=any_kind
     )
     with _named(call):
-        if not _is_here(call, container) or not await handover.write(call, asked):
-            await nodes.ask(call.client, asked, node=container.node, data=body(call))
+        if not _is_here(call, container) or not await archive_socket.write(call, asked):
+            await node_client.ask(call.client, asked, node=container.node, data=body(call))
     in_container(call, container, "extract-to-dir")
     return done()
 

@@ -10,21 +10,21 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from engine_api.call import Call, Route, done
-from engine_api.containers.look import find, followed, live
+from engine_api.containers.logs_stats import find, followed, live
 from engine_api.containers.view import Container
 from engine_api.containers.watch import changes, follows
-from engine_api.deeds import in_container
-from engine_api.streams import Connection, Socket
-from pyswarm import nodes
+from engine_api.events.local_events import in_container
+from engine_api.http.request import Call, Route, done
+from engine_api.http.streams import Connection, Socket
 from pyswarm.api import ExecStart, LogsRequest
+from pyswarm.api.node_commands import Resize
 from pyswarm.client import Client
 from pyswarm.concurrency import beside, until_first
-from pyswarm.detaching import DETACH_KEYS, Keys
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.node_commands import Resize
 from pyswarm.objects import Task, TaskState, terminal
-from pyswarm.session import Person, Session
+from pyswarm.remote import node_client
+from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
+from pyswarm.remote.terminal_session import Person, Session
 from pyswarm.specs import ContainerSpec
 
 LAST_WORDS = 1.0
@@ -187,7 +187,7 @@ async def resize(call: Call) -> web.Response:
     if not call.request.app[KEY].at(container.id):  # of one that a client waits for, the size is remembered
         asked = Resize(task=live(container).id, rows=size[0], cols=size[1])
         with suppress(Invalid, NotFound):  # its agent is older, or it has ended since
-            await nodes.ask(call.client, asked, node=container.node)
+            await node_client.ask(call.client, asked, node=container.node)
     for session in call.request.app[KEY].at(container.id):
         await session.resize(*size)
     in_container(call, container, "resize", height=call.text("h"), width=call.text("w"))

@@ -7,17 +7,17 @@ from collections.abc import Sequence
 
 from aiohttp import web
 
-from engine_api.call import Call, Route, answer
 from engine_api.containers import host_config, view
 from engine_api.containers.archives import reached
-from engine_api.containers.look import find, image_of
-from engine_api.deeds import in_container, to_image
+from engine_api.containers.logs_stats import find, image_of
+from engine_api.events.local_events import in_container, to_image
+from engine_api.http.request import Call, Route, answer
+from engine_api.routes.registry import tagged
 from engine_api.structs.fields import Json, as_int, as_labels, as_object, as_texts
-from engine_api.transfers import tagged
-from pyswarm import nodes
+from pyswarm.api.node_commands import Commit
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import Commit
-from pyswarm.references import familiar
+from pyswarm.images.references import familiar
+from pyswarm.remote import node_client
 
 _SETS = ("ExposedPorts", "Volumes")
 _HEALTH_TIMES = {"Interval": "interval", "Timeout": "timeout", "StartPeriod": "start-period"}
@@ -43,7 +43,7 @@ async def commit(call: Call) -> web.Response:
         pause=call.flag("pause", True),
         instructions=(*instructions(_merged(config, asked), own), *changes),
     )
-    made = await nodes.ask(call.client, question, node=container.node)
+    made = await node_client.ask(call.client, question, node=container.node)
     id = f"sha256:{made['id']}"
     to_image(call, "create", id)
     named = {"comment": call.text("comment"), "imageID": id, "imageRef": familiar(name)}

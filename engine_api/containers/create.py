@@ -10,22 +10,22 @@ from dataclasses import replace
 
 from aiohttp import web
 
-from engine_api import platforms
-from engine_api.call import Call, Route, answer
-from engine_api.containers import asked, free_ports, host_config, naming, refusals, view
-from engine_api.containers.life import discard_if_over
-from engine_api.containers.look import find, no_image
+from engine_api.containers import extra_fields, free_ports, host_config, naming, validation, view
+from engine_api.containers.lifecycle import discard_if_over
+from engine_api.containers.logs_stats import find, no_image
 from engine_api.containers.view import Container
-from engine_api.deeds import tell
+from engine_api.events.local_events import tell
+from engine_api.http.request import Call, Route, answer
+from engine_api.structs import platforms
 from engine_api.structs.fields import Json, as_object, as_text
-from pyswarm import nodes
+from pyswarm.api.node_commands import InspectImage, MakeVolume
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.docker.names import random_name
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
-from pyswarm.labels import ANONYMOUS
-from pyswarm.names import random_name
-from pyswarm.node_commands import InspectImage, MakeVolume
 from pyswarm.objects import Cluster, Node, Service
+from pyswarm.remote import node_client
 from pyswarm.specs import Driver, ServiceSpec, with_container
 
 
@@ -40,25 +40,25 @@ async def create(call: Call) -> web.Response:
     name = call.text("name").removeprefix("/") or random_name(RandomIds())
     naming.check(name)
     host = free_ports.settled(as_object(body.get("HostConfig"), "HostConfig"))
-    refusals.check(body, host)
+    validation.check(body, host)
     own = known.get("Config") or {}
     spec = host_config.service_spec(name, {**body, "HostConfig": host}, node, own)
     if not any(map(any, host_config.command_line(spec.task.container, own))):
         raise Invalid("no command specified")
     if share := spec.task.resources.limits.nano_cpus:
         whole = (await call.client.get(Node, "self")).description.resources.nano_cpus
-        refusals.processors(share, math.ceil(whole / 1e9) or share)
+        validation.processors(share, math.ceil(whole / 1e9) or share)
     spec = _with_own_volumes(await _with_log_driver(call.client, spec))
     try:
         spec = await _joined(call.client, spec)
         shown = view.inspect(Container(task=None, service=Service(id="", spec=spec)), {}, known)
-        spec = replace(spec, asked=asked.leftover(body, shown))
+        spec = replace(spec, asked=extra_fields.leftover(body, shown))
         async with naming.taking(call.client, name):
             id = await _recorded(call.client, spec)
     except NotFound as error:
         raise Invalid(str(error)) from None  # at a 404 docker's client pulls the image, whatever is missing
     await _make_volumes(call, spec)
-    return answer({"Id": id, "Warnings": refusals.warnings(host)}, 201)
+    return answer({"Id": id, "Warnings": validation.warnings(host)}, 201)
 
 
 async def _recorded(client: Client, spec: ServiceSpec) -> str:
@@ -82,14 +82,14 @@ async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
         known = {each.spec.name for each in await call.client.volumes()}
         for each in plain:
             wanted = MakeVolume(name=each.source, labels=each.volume_labels)
-            if each.source not in known and await nodes.ask(call.client, wanted):
+            if each.source not in known and await node_client.ask(call.client, wanted):
                 tell(call, "volume", "create", each.source, {"driver": "local"})
 
 
 async def _image(client: Client, name: str) -> Json:
     """The image on this node. Raises NotFound in docker's words, at which its clients pull it."""
     try:
-        return await nodes.ask(client, InspectImage(name=name))
+        return await node_client.ask(client, InspectImage(name=name))
     except NotFound:
         raise no_image(name) from None
 

@@ -11,23 +11,23 @@ from typing import Any
 
 from aiohttp import web
 
-from engine_api.call import Call, Route, answer, done
-from engine_api.containers.look import find, live
+from engine_api.containers.logs_stats import find, live
 from engine_api.containers.view import Container
-from engine_api.deeds import in_container
-from engine_api.streams import Connection
+from engine_api.events.local_events import in_container
+from engine_api.http.request import Call, Route, answer, done
+from engine_api.http.streams import Connection
 from engine_api.structs.fields import as_bool, as_int, as_list, as_object, as_text, as_texts
-from pyswarm import nodes
 from pyswarm.api import FOLLOWED, ExecInputMessage, ExecStart
+from pyswarm.api.node_commands import CheckUser
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
 from pyswarm.concurrency import Background, beside, until_first
-from pyswarm.container_state import not_started
-from pyswarm.detaching import DETACH_KEYS, Keys
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
-from pyswarm.node_commands import CheckUser
 from pyswarm.objects import Task
-from pyswarm.session import Session
+from pyswarm.remote import node_client
+from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
+from pyswarm.remote.terminal_session import Session
+from pyswarm.status.container_state import not_started
 
 KEPT = 1_000
 """Commands that are remembered, with how they ended."""
@@ -130,7 +130,7 @@ async def create(call: Call) -> web.Response:
 async def _user_problem(client: Client, task: Task, user: str) -> str:
     """An older agent does not say: it refuses the command when that is started."""
     with suppress(PyswarmError):
-        return await nodes.ask(client, CheckUser(task=task.id, user=user), node=task.node_id)
+        return await node_client.ask(client, CheckUser(task=task.id, user=user), node=task.node_id)
     return ""
 
 

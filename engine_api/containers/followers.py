@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Generator
 from contextlib import contextmanager
 
-from engine_api.call import Call
+from engine_api.http.request import Call
 
 HELD = 16 << 20
 """Bytes that wait for a follower who does not read yet."""

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from engine_api.containers import refusals
+from engine_api.containers import validation
 from engine_api.structs import healthcheck_json, mount_json, read_healthcheck, read_mount, read_ulimit
 from engine_api.structs.containers import HOST_SETTINGS
 from engine_api.structs.fields import (
@@ -32,9 +32,7 @@ from engine_api.structs.fields import (
     written,
 )
 from engine_api.structs.tasks import CGROUP_SETTINGS
-from pyswarm import system_paths
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.mount_options import tmpfs
 from pyswarm.specs import (
     OWN_NETWORKS,
     BlkioDevice,
@@ -55,6 +53,8 @@ from pyswarm.specs import (
     UpdateConfig,
     docker_restart,
 )
+from pyswarm.validation import system_paths
+from pyswarm.validation.mount_options import tmpfs
 
 # Fields that are the same in both, but for their names: (attribute of the dataclass, name in HostConfig).
 _CONTAINER = (
@@ -197,7 +197,7 @@ def _words(config: Json, name: str) -> tuple[str, ...] | None:
 
 def _host(text: str) -> str:
     """As /etc/hosts has it."""
-    name, address = refusals.extra_host(text)
+    name, address = validation.extra_host(text)
     return f"{address} {name}"
 
 
@@ -278,8 +278,8 @@ def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
         raise Conflict(
             "Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time"
         )
-    refusals.limits(host)
-    refusals.restart(changes)
+    validation.limits(host)
+    validation.restart(changes)
     policy = as_object(changes.get("RestartPolicy"), "RestartPolicy")
     return replace(
         spec, resources=_resources(host), restart=_restart(policy) if policy.get("Name") else spec.restart

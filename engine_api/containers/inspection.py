@@ -6,14 +6,14 @@ from contextlib import suppress
 
 from aiohttp import web
 
-from engine_api import versions
-from engine_api.call import Call, Route, answer
 from engine_api.containers import execs, view
-from engine_api.containers.look import find, image_of
-from pyswarm import nodes
+from engine_api.containers.logs_stats import find, image_of
+from engine_api.http import versions
+from engine_api.http.request import Call, Route, answer
+from pyswarm.api.node_commands import Health, Sizes
 from pyswarm.concurrency import both
 from pyswarm.errors import PyswarmError
-from pyswarm.node_commands import Health, Sizes
+from pyswarm.remote import node_client
 
 
 async def inspect(call: Call) -> web.Response:
@@ -26,11 +26,11 @@ async def inspect(call: Call) -> web.Response:
         settings = shown["NetworkSettings"]
         settings["Networks"] = view.with_own_aliases(container, settings["Networks"])
     if call.flag("size"):
-        written = (await nodes.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
+        written = (await node_client.ask(call.client, Sizes(), node=container.node)).get(container.id, 0)
         shown |= {"SizeRw": written, "SizeRootFs": written + image.get("Size", 0)}
     if container.running and container.task is not None and "Health" in shown["State"]:
         with suppress(PyswarmError):
-            shown["State"]["Health"] |= await nodes.ask(
+            shown["State"]["Health"] |= await node_client.ask(
                 call.client, Health(task=container.task.id), node=container.node
             )
     return answer(shown)

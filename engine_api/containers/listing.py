@@ -9,21 +9,22 @@ from typing import Any
 
 from aiohttp import web
 
-from engine_api.call import Call, Route
 from engine_api.containers import view
-from engine_api.containers.look import images_of
+from engine_api.containers.logs_stats import images_of
 from engine_api.containers.view import Container, containers
-from engine_api.lists import Entries, Sorted, sent_in_parts
+from engine_api.http.lists import Entries, Sorted, sent_in_parts
+from engine_api.http.request import Call, Route
 from engine_api.structs.fields import Json
-from pyswarm import container_filters, nodes
 from pyswarm.api import ListResponse
+from pyswarm.api.node_commands import Sizes
 from pyswarm.client import Client
 from pyswarm.concurrency import both
-from pyswarm.container_filters import Between, Place
-from pyswarm.container_state import LIVE
+from pyswarm.docker import container_filters
+from pyswarm.docker.container_filters import Between, Place
 from pyswarm.errors import PyswarmError
-from pyswarm.node_commands import Sizes
 from pyswarm.objects import Network, Service, Task
+from pyswarm.remote import node_client
+from pyswarm.status.container_state import LIVE
 
 OF_IMAGE = ("ancestor", "expose", "label")
 """Filters that look at containers' images, too."""
@@ -100,7 +101,7 @@ async def _written(client: Client, container: Container, known: dict[str, Mappin
     if container.node not in known:
         known[container.node] = {}
         with suppress(PyswarmError):
-            known[container.node] = await nodes.ask(client, Sizes(), node=container.node)
+            known[container.node] = await node_client.ask(client, Sizes(), node=container.node)
     return known[container.node].get(container.id, 0)
 
 

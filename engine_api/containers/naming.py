@@ -6,7 +6,7 @@ import re
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 
-from engine_api.containers.look import find
+from engine_api.containers.logs_stats import find
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, NotFound
 

@@ -8,20 +8,20 @@ from ipaddress import ip_address, ip_network
 
 from aiohttp import web
 
-from engine_api.call import Call, Route, done
-from engine_api.containers import asked, host_config
-from engine_api.containers.changing import changeable
+from engine_api.containers import extra_fields, host_config
 from engine_api.containers.create import linked
-from engine_api.containers.look import find
+from engine_api.containers.logs_stats import find
+from engine_api.containers.store import changeable
 from engine_api.containers.view import Container, network_mode
-from engine_api.deeds import on_network
+from engine_api.events.local_events import on_network
+from engine_api.http.request import Call, Route, done
 from engine_api.structs.fields import Json, as_object, as_text
-from pyswarm import nodes
+from pyswarm.api.node_commands import AwaitNetworks
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
-from pyswarm.node_commands import AwaitNetworks
 from pyswarm.objects import Network
+from pyswarm.remote import node_client
 from pyswarm.specs import OWN_NETWORKS, NetworkAttachmentSpec, ServiceSpec
-from pyswarm.validate import is_ip
+from pyswarm.validation.validate import is_ip
 
 Attachments = Sequence[NetworkAttachmentSpec]
 
@@ -49,7 +49,7 @@ async def connect(call: Call) -> web.Response:
             "container sharing network namespace with another container or host cannot be connected to any other "
             "network"
         )
-    if mode == "none" and not asked.says(container.asked, "NetworkMode"):
+    if mode == "none" and not extra_fields.says(container.asked, "NetworkMode"):
         raise Invalid(
             "container cannot be connected to multiple networks with one of the networks in private (none) mode"
         )
@@ -109,11 +109,11 @@ async def _attach(
             network_mode="" if networks and mode == "none" else mode,
             links=tuple(dict.fromkeys((*own.links, *links))),
         )
-        more = asked.with_endpoint(spec.asked, endpoint or {})
+        more = extra_fields.with_endpoint(spec.asked, endpoint or {})
         if not networks and mode != own.network_mode:
             # It may be connected again, unlike one that was made without a network.
             usual = network_mode(container, (network.spec.name,))
-            more = asked.updated(more, {"NetworkMode": usual}, {})
+            more = extra_fields.updated(more, {"NetworkMode": usual}, {})
         return replace(spec, asked=more, task=replace(spec.task, networks=networks, container=inner))
 
     now = await call.client.amend(service, changed)
@@ -121,7 +121,7 @@ async def _attach(
         networks = tuple(each.target for each in now.spec.task.networks)
         question = AwaitNetworks(container=container.id, networks=networks)
         try:
-            await nodes.ask(call.client, question, node=container.node)
+            await node_client.ask(call.client, question, node=container.node)
         except PyswarmError:
             before = service.spec.task
             await call.client.amend(now, lambda spec: replace(spec, task=before))

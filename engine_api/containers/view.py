@@ -12,18 +12,21 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from engine_api.containers import asked, host_config
+from engine_api.containers import extra_fields as asked
+from engine_api.containers import host_config
 from engine_api.structs.fields import Json
-from pyswarm import container_state, human, nodes
+from pyswarm.api.node_commands import ContainerReference
 from pyswarm.clock import rfc3339
-from pyswarm.container_filters import Traits, meshed
-from pyswarm.container_state import State, not_started
-from pyswarm.labels import of_container
-from pyswarm.node_commands import ContainerReference
+from pyswarm.docker import human
+from pyswarm.docker.container_filters import Traits, meshed
+from pyswarm.docker.labels import of_container
 from pyswarm.objects import ContainerStats, Network, NetworkAttachment, Service, Task, TaskStatus, terminal
-from pyswarm.restarts import followed
+from pyswarm.remote import node_client
 from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig, TaskSpec
-from pyswarm.tasks import last_made
+from pyswarm.status import container_state
+from pyswarm.status.container_state import State, not_started
+from pyswarm.status.restarts import followed
+from pyswarm.status.tasks import last_made
 
 NO_TIME = "0001-01-01T00:00:00Z"
 """Go's zero time: what has not happened yet."""
@@ -119,7 +122,7 @@ class Container:
             service_labels=self.service.spec.labels,
             spec=self.spec,
         )
-        return {"container": nodes.packed(run)}
+        return {"container": node_client.packed(run)}
 
 
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:

@@ -7,13 +7,13 @@ import re
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing, suppress
 
-from engine_api import lasting
+from engine_api import resumable_streams
 from engine_api.containers.view import Container
 from pyswarm.api import EventMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
-from pyswarm.tasks import last_made
+from pyswarm.status.tasks import last_made
 
 PATIENCE = 10.0
 """Most seconds that the managers have to learn what a node has done."""
@@ -33,7 +33,7 @@ class BadCommand(NotStarted, Invalid):
 
 def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[EventMessage]:
     """What exists, then each change."""
-    return lasting.objects(client, [("type", kind), (key, id)])
+    return resumable_streams.objects(client, [("type", kind), (key, id)])
 
 
 async def end(client: Client, container: Container) -> TaskStatus:

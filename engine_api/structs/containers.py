@@ -30,8 +30,8 @@ from engine_api.structs.fields import (
     seconds,
     written,
 )
+from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
-from pyswarm.gotemplate import Struct
 from pyswarm.specs import (
     ContainerSpec,
     FileReference,

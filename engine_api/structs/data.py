@@ -20,19 +20,19 @@ from engine_api.structs.fields import (
     strings,
     written,
 )
-from pyswarm.gotemplate import Struct
+from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import (
     Config,
     Secret,
     Volume,
 )
+from pyswarm.remote.volumes import Copy
 from pyswarm.specs import (
     ConfigSpec,
     Driver,
     SecretSpec,
     VolumeSpec,
 )
-from pyswarm.volumes import Copy
 
 _NAMED = (("name", "Name"), ("labels", "Labels"))
 """What every spec begins with."""

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any
 
+from pyswarm.docker.filters import by_key
+from pyswarm.docker.labels import carries
+from pyswarm.docker.time_parsing import moment
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.filters import by_key
-from pyswarm.labels import carries
-from pyswarm.moments import moment
-from pyswarm.references import tagged
+from pyswarm.images.references import tagged
 
 Image = Mapping[str, Any]
 FILTERS = ("before", "dangling", "label", "reference", "since", "until")

@@ -18,7 +18,7 @@ from engine_api.structs.fields import (
     strings,
     written,
 )
-from pyswarm.gotemplate import Struct
+from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import (
     Endpoint,
     Network,

@@ -18,7 +18,7 @@ from engine_api.structs.fields import (
 )
 from engine_api.structs.services import port_json
 from engine_api.structs.tasks import amounts_json, generic_json, platform_json, task_spec
-from pyswarm.gotemplate import Struct
+from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import (
     Network,
     Node,

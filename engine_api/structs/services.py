@@ -29,20 +29,17 @@ from engine_api.structs.fields import (
     written,
 )
 from engine_api.structs.tasks import read_attachments, read_task_spec, task_spec
-from pyswarm.counts import ServiceCounts as ServiceCounts
-from pyswarm.counts import count_tasks as count_tasks
-from pyswarm.counts import counts_of as counts_of
+from pyswarm.docker.gotemplate import Duration, Struct
 from pyswarm.errors import (
     Invalid,
 )
-from pyswarm.gotemplate import Duration, Struct
+from pyswarm.images.references import tagged
 from pyswarm.objects import (
     Endpoint,
     Service,
     UpdateStatus,
     VirtualIP,
 )
-from pyswarm.references import tagged
 from pyswarm.specs import (
     EndpointSpec,
     PortConfig,
@@ -53,6 +50,9 @@ from pyswarm.specs import (
     UpdateConfig,
     attached,
 )
+from pyswarm.status.replica_counts import ServiceCounts as ServiceCounts
+from pyswarm.status.replica_counts import count_tasks as count_tasks
+from pyswarm.status.replica_counts import counts_of as counts_of
 
 _UPDATE_EXTRA = (("progress_deadline", "ProgressDeadline"),)
 

@@ -28,10 +28,10 @@ from engine_api.structs.fields import (
     written,
 )
 from pyswarm.api import InfoResponse
+from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import (
     Invalid,
 )
-from pyswarm.gotemplate import Struct
 from pyswarm.objects import (
     Cluster,
     Node,

@@ -24,10 +24,10 @@ from engine_api.structs.fields import (
     refuse,
     written,
 )
+from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import (
     Invalid,
 )
-from pyswarm.gotemplate import Struct
 from pyswarm.specs import (
     GenericResource,
     NetworkAttachmentSpec,

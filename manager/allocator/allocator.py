@@ -44,7 +44,7 @@ from pyswarm.objects import (
     VirtualIP,
 )
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
-from pyswarm.tasks import live, lost
+from pyswarm.status.tasks import live, lost
 
 PENDING_MESSAGE = "pending task scheduling"
 PORTS: Key = ("ports", "")

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 
 from manager.allocator.addresses import IPNetwork
 from manager.state import View
-from pyswarm.address_pools import checked_pools
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.lan_networks import lan_of
 from pyswarm.objects import AllocatedPool, Network
 from pyswarm.specs import ClusterSpec, NetworkSpec
+from pyswarm.validation.address_pools import checked_pools
+from pyswarm.validation.lan_networks import lan_of
 
 FIRST_VNI = 4096
 LAST_VNI = (1 << 24) - 1

@@ -13,8 +13,8 @@ from manager.allocator import check_ports
 from manager.control import query
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm import validate
 from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.images.references import registry_of
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -25,14 +25,14 @@ from pyswarm.objects import (
     UpdateStatus,
     Volume,
 )
-from pyswarm.references import registry_of
 from pyswarm.specs import (
     ClusterSpec,
     FileReference,
     NetworkAttachmentSpec,
     ServiceSpec,
 )
-from pyswarm.tasks import JOB_KINDS, holds_resources, lost
+from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
+from pyswarm.validation import validate
 
 DEFAULT_NETWORK = "bridge"
 """What services that name no network are on, so that they reach the outside as with docker."""

@@ -9,8 +9,8 @@ from dataclasses import replace
 from itertools import islice
 
 from manager.control import query
-from manager.control.access import Access, access_of
-from manager.control.shown import blanked, box
+from manager.control.auth.rbac import Access, access_of
+from manager.control.auth.redaction import blanked, box
 from manager.controller import Controller
 from manager.state import Changed, View
 from pyswarm.api import (
@@ -30,8 +30,8 @@ from pyswarm.objects import (
     Task,
     kind_of,
 )
-from pyswarm.rpc import Peer
 from pyswarm.specs import TaskSpec
+from pyswarm.transport.rpc import Peer
 
 EVENT_HISTORY = 2_000
 """Commits kept for `events --since` and for clients that reconnect."""

@@ -12,11 +12,11 @@ from manager.control.desired import with_login
 from manager.controller import Controller
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, ResolveImage
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
-from pyswarm.node_commands import Answer, InspectImage, NodeRequest, ResolveImage
 from pyswarm.objects import Node, Service, TaskState
-from pyswarm.rpc import Peer
 from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.transport.rpc import Peer
 
 RESOLVE_TIMEOUT = 30.0
 """Seconds for pinning one image to its digest."""

@@ -17,7 +17,7 @@ from manager.state import Changed, View
 from pyswarm.api import Demand, LogMessage, LogsRequest
 from pyswarm.concurrency import Background, beside
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.log_batches import merged
+from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, Object, Service, Task, TaskState
 
 QUEUE = 1_000

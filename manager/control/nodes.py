@@ -8,10 +8,10 @@ from manager.control import query
 from manager.keys import trust
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm import validate
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.specs import NodeSpec
+from pyswarm.validation import validate
 
 
 def update_node(tx: Transaction, node: Node, spec: NodeSpec) -> Node:

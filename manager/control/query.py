@@ -9,10 +9,9 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.api import Filter, TaskCounts
-from pyswarm.counts import count_tasks
+from pyswarm.docker.labels import carries
+from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.labels import carries
-from pyswarm.names import did_you_mean, part_of
 from pyswarm.objects import (
     KINDS,
     SLOT_OF_LABEL,
@@ -29,6 +28,7 @@ from pyswarm.objects import (
     unique_name,
     volume_name,
 )
+from pyswarm.status.replica_counts import count_tasks
 
 Matcher = Callable[[Object, str, View], bool]
 

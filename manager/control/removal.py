@@ -10,9 +10,9 @@ from manager.control import query
 from manager.control.desired import DEFAULT_NETWORK
 from manager.control.nodes import remove_node
 from manager.control.volumes import forget_copies
-from manager.orchestrator.copies import backup_secret
+from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
-from manager.scheduler.homes import writers
+from manager.scheduler.volume_affinity import writers
 from manager.state import View
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import (

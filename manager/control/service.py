@@ -15,23 +15,23 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar, cast
 
-from manager.control import desired, nodes, query, removal, stacks, verbs, volumes
-from manager.control.access import Access, access_of, stack_of
+from manager.control import desired, nodes, query, removal, stacks, volumes
+from manager.control.auth import command_permissions
+from manager.control.auth.rbac import Access, access_of, stack_of
+from manager.control.auth.redaction import blanked, box
+from manager.control.auth.users import People, shown, users_of
+from manager.control.auth.users import named as named_user
 from manager.control.desired import StillThere
 from manager.control.events import Events
 from manager.control.images import Images
 from manager.control.logs import stream_logs
-from manager.control.page import with_page_key
-from manager.control.people import People, shown, users_of
-from manager.control.people import named as named_user
-from manager.control.shown import blanked, box
 from manager.control.stacks import Builder
+from manager.control.ui_certificate import with_page_key
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm import validate
 from pyswarm.api import (
     AnswerInput,
     CreateRequest,
@@ -82,9 +82,10 @@ from pyswarm.objects import (
     User,
     Volume,
 )
-from pyswarm.rpc import Peer
 from pyswarm.specs import ServiceSpec
-from pyswarm.tasks import last_made
+from pyswarm.status.tasks import last_made
+from pyswarm.transport.rpc import Peer
+from pyswarm.validation import validate
 
 log = logging.getLogger(__name__)
 
@@ -482,10 +483,10 @@ class Control:
             raise Unavailable(f"the connection to node {node_id} broke off")
 
     async def _shown(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
-        if verb not in verbs.SHOWN or reply.kind != "result":
+        if verb not in command_permissions.SHOWN or reply.kind != "result":
             return reply
         return await self._controller.read(
-            lambda view: verbs.shown(self._access(view, peer), view, verb, reply)
+            lambda view: command_permissions.shown(self._access(view, peer), view, verb, reply)
         )
 
     async def stats(self, request: StatsRequest, peer: Peer) -> StatsResponse:

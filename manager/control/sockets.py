@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from manager.state import View
-from pyswarm import docker_socket
-from pyswarm.constraints import node_matches
 from pyswarm.objects import Service
-from pyswarm.tasks import is_global
+from pyswarm.status import docker_socket
+from pyswarm.status.tasks import is_global
+from pyswarm.validation.constraints import node_matches
 
 MOST_NAMED = 5
 

@@ -12,10 +12,9 @@ from manager.control.desired import StillThere, changed_service, check_free, new
 from manager.control.removal import users_of
 from manager.control.sockets import notes_on_sockets
 from manager.control.volumes import declared_anew, notes_on_volumes
-from manager.orchestrator.configs import base_name, versions
+from manager.orchestrator.config_gc import base_name, versions
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm import validate
 from pyswarm.api import DeployAction, DeployRequest, DeployResponse
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import (
@@ -39,6 +38,7 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
+from pyswarm.validation import validate
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
 """Whether the network's subnets are free (`manager.allocator.check_network`); raises if not."""
@@ -222,7 +222,7 @@ class Builder:
 
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
     """Names of all versions of the secrets or configs that a deploy names: former ones are collected once
-    neither a service, nor its way back, nor a task needs them (`manager.orchestrator.configs`)."""
+    neither a service, nor its way back, nor a task needs them (`manager.orchestrator.config_gc`)."""
     found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
     return {o.spec.name for o in found if (kind, base_name(o)) in names}
 

@@ -6,16 +6,16 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.control import query
-from manager.orchestrator.copies import copy_on, started_from_copy, too_few, with_new_series
-from manager.orchestrator.moves import begun, left_behind, together, users
+from manager.orchestrator.volume_migration import begun, left_behind, together, users
+from manager.orchestrator.volume_replication import copy_on, started_from_copy, too_few, with_new_series
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
-from manager.scheduler.homes import held_up, leaving, roams, spread_out, writers
+from manager.scheduler.volume_affinity import held_up, leaving, roams, spread_out, writers
 from manager.state import View
 from pyswarm.errors import Conflict
-from pyswarm.hindrances import way_out
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
+from pyswarm.status.pending_reasons import way_out
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:

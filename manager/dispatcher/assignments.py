@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from manager.dispatcher.members import ingress_network, serves_ingress
-from manager.dispatcher.needs import Needs, needs_of, told
 from manager.dispatcher.tables import IngressTable, Tables
+from manager.dispatcher.task_dependencies import Needs, needs_of, told
 from manager.state import Changed, View
 from pyswarm.objects import (
     Assignments,
@@ -31,7 +31,7 @@ from pyswarm.objects import (
     Task,
     Volume,
 )
-from pyswarm.tasks import holds_resources
+from pyswarm.status.tasks import holds_resources
 
 _Stored = TypeVar("_Stored", Secret, Config, Volume)
 

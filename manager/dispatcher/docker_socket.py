@@ -1,7 +1,7 @@
 """Docker's socket on workers: the bytes of a container there, handed to the Engine API of the leading manager.
 
 Whoever speaks there rules the cluster, and the worker's root can speak like its containers. So a worker is let in only
-while a person has it that way (`pyswarm.docker_socket.NODE_LABEL`), and a task that mounts the socket is there.
+while a person has it that way (`pyswarm.status.docker_socket.NODE_LABEL`), and a task that mounts the socket is there.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from pathlib import Path
 
 from manager.controller import Controller
 from manager.state import Changed, View
-from pyswarm import docker_socket
 from pyswarm.api import SocketPiece
 from pyswarm.concurrency import beside
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import Node, alive
+from pyswarm.status import docker_socket
 
 log = logging.getLogger(__name__)
 

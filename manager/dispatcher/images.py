@@ -11,11 +11,11 @@ from collections.abc import AsyncGenerator
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.orchestrator.moves import users
+from manager.orchestrator.volume_migration import users
 from manager.state import View
 from pyswarm.api import Demand, ImagePiece
+from pyswarm.api.node_commands import CopyImage
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
-from pyswarm.node_commands import CopyImage
 from pyswarm.objects import Task, TaskState
 
 RELAYS = 8

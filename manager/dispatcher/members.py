@@ -10,10 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from manager.state import View
-from pyswarm.constraints import node_matches
+from pyswarm.docker.gotemplate import Template
+from pyswarm.docker.labels import stack_of
 from pyswarm.errors import Invalid
-from pyswarm.gotemplate import Template
-from pyswarm.labels import stack_of
 from pyswarm.objects import (
     IngressTarget,
     Member,
@@ -27,8 +26,9 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import STACK_LABEL
-from pyswarm.tasks import holds_resources
-from pyswarm.templating import task_context
+from pyswarm.status.tasks import holds_resources
+from pyswarm.validation.constraints import node_matches
+from pyswarm.validation.templating import task_context
 
 
 def healthy(task: Task) -> bool:

@@ -19,7 +19,7 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
-from pyswarm.rpc import Peer
+from pyswarm.transport.rpc import Peer
 
 
 def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:

@@ -7,10 +7,10 @@ import math
 import re
 from dataclasses import replace
 
-from pyswarm import wire
 from pyswarm.api import SessionRequest
 from pyswarm.errors import Invalid
 from pyswarm.objects import TaskStatus
+from pyswarm.transport import wire
 
 MAX_BYTES = 256 * 1024
 """Of a whole registration; a node with labels, plugins and two roots has a few thousand."""

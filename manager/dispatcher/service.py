@@ -23,9 +23,9 @@ from manager.dispatcher.assignments import Tracker
 from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
-from manager.dispatcher.figures import Figures
 from manager.dispatcher.images import ImageRelay
 from manager.dispatcher.records import mark_down, mark_left, register, report
+from manager.dispatcher.usage_history import Figures
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
 from pyswarm.api import (
@@ -55,8 +55,8 @@ from pyswarm.objects import (
     Task,
     TaskState,
 )
-from pyswarm.rpc import Peer
 from pyswarm.specs import ClusterSpec
+from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
 

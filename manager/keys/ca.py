@@ -18,20 +18,20 @@ from typing import Literal
 
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from manager.keys import lock, proof
+from manager.keys import lock, tls_check
 from manager.keys.external_ca import Cfssl, Outside
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import Signer, issued, signer_of
 from manager.raft.roles import versions
 from manager.raft.versions import check_group
 from manager.store import Put, Records, StaleWrite
-from pyswarm import pki
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RenewRequest, RootCAResponse, RotateCARequest
 from pyswarm.clock import Clock, base36
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, JoinTokens, Meta, Node, NodeStatus, RootCA, RootRotation
-from pyswarm.rpc import Peer
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import Peer
 
 NodeRole = Literal["worker", "manager"]
 _ATTEMPTS = 10
@@ -56,7 +56,7 @@ class Authority:
         tokens = JoinTokens(worker=pki.new_token_secret(), manager=pki.new_token_secret())
         if root is not None:
             pki.check_root(root, now)
-            proof.check_root(root, now)
+            tls_check.check_root(root, now)
         elif spec.external_cas:
             root = pki.KeyPair(_outside_root(spec.external_cas, now).encode(), b"")
         else:
@@ -106,12 +106,12 @@ class Authority:
         """That nodes will believe what the new root signs, before anything depends on it. Raises Invalid, or
         Unavailable when the CA outside that is to sign does not."""
         if new.key:
-            proof.check_root(new, now, chain=crossed, before=cluster.root_ca.cert)
+            tls_check.check_root(new, now, chain=crossed, before=cluster.root_ca.cert)
             return
         key, subject = pki.new_key(), pki.Subject("trial", "manager", cluster.id, ("127.0.0.1",))
         csr = pki.create_request(key).decode()
         cert = self._outside.sign(cas, new.cert.decode(), csr, subject, now)
-        proof.check_signed(pki.KeyPair(cert.rstrip() + b"\n" + crossed.encode(), key), new.cert)
+        tls_check.check_signed(pki.KeyPair(cert.rstrip() + b"\n" + crossed.encode(), key), new.cert)
 
     @staticmethod
     def _new_root(request: RotateCARequest, now: float) -> pki.KeyPair:

@@ -16,9 +16,9 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from pyswarm import pki
 from pyswarm.errors import Invalid, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.specs import ExternalCA
+from pyswarm.transport import pki
 
 TIMEOUT = 5.0
 """Seconds that a CA has for its answer (SwarmKit's)."""

@@ -9,11 +9,11 @@ from typing import Protocol, cast
 
 import grpc
 
-from pyswarm import pki
 from pyswarm.clock import in_step
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
-from pyswarm.nodeconfig import NodeConfig
-from pyswarm.rpc import TLS
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 

@@ -21,9 +21,9 @@ import secrets
 from pathlib import Path
 
 from manager.keys.sealer import KEY_BYTES, Sealer
-from pyswarm import nodeconfig
 from pyswarm.errors import Fatal, Invalid, PermissionDenied
-from pyswarm.nodeconfig import write_private
+from pyswarm.host import nodeconfig
+from pyswarm.host.nodeconfig import write_private
 
 PREFIX = "SWMKEY-1-"
 

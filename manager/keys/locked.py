@@ -17,9 +17,9 @@ from manager.keys.sealer import Sealer
 from pyswarm.api import METHODS, Empty, SealKeysResponse, UnlockRequest
 from pyswarm.concurrency import first_result
 from pyswarm.errors import Conflict, Locked
-from pyswarm.local_socket import LocalSocket
-from pyswarm.nodeconfig import SOCKET_GROUP, NodeConfig
-from pyswarm.rpc import SERVER_OPTIONS, Peer, add_service, identify_local, snake
+from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
+from pyswarm.transport.local_socket import LocalSocket
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local, snake
 
 log = logging.getLogger(__name__)
 

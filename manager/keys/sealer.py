@@ -16,7 +16,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from pyswarm.errors import Fatal, Invalid
-from pyswarm.nodeconfig import write_private
+from pyswarm.host.nodeconfig import write_private
 
 KEY_BYTES = 32
 _FORMAT = b"\x01"

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from pyswarm import pki
 from pyswarm.objects import Cluster, IssuedCertificate, Node, Revoked, RootCA
+from pyswarm.transport import pki
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,17 +11,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from manager.orchestrator.autoscale import Autoscaler, Meter, TaskUse
-from manager.orchestrator.configs import VersionCollector
+from manager.orchestrator.clock_skew import SetBack
+from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer
-from manager.orchestrator.copies import VolumeFailover
 from manager.orchestrator.cron import CronOrchestrator
-from manager.orchestrator.moves import VolumeMoves
 from manager.orchestrator.reaper import TaskReaper
 from manager.orchestrator.rebalance import Rebalancer
 from manager.orchestrator.rotation import RootRotation
 from manager.orchestrator.services import ServiceOrchestrator
-from manager.orchestrator.set_back import SetBack
-from manager.orchestrator.volumes import HomeFinder
+from manager.orchestrator.volume_discovery import HomeFinder
+from manager.orchestrator.volume_migration import VolumeMoves
+from manager.orchestrator.volume_replication import VolumeFailover
 from manager.state import Reconciler
 
 __all__ = ["Meter", "TaskUse", "reconcilers"]

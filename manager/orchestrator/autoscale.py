@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import AutoscaleStatus, ContainerStats, Service, Task
 from pyswarm.specs import AUTOSCALE_METRICS, Autoscale
-from pyswarm.tasks import running, wanted
+from pyswarm.status.tasks import running, wanted
 
 PERIOD = 15.0
 TOLERANCE = 0.1

@@ -12,15 +12,23 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from manager.orchestrator.drain import moved_first
-from manager.orchestrator.moves import taken_along
+from manager.orchestrator.volume_migration import taken_along
 from manager.scheduler.filters import same_for_placement
-from manager.scheduler.homes import Homes
+from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
-from pyswarm.constraints import node_matches
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
 from pyswarm.specs import GenericResource
-from pyswarm.tasks import ACTIVE_UPDATE, PAUSED_UPDATE, holds_resources, is_global, is_job, live, wanted
-from pyswarm.up_to_date import same_work
+from pyswarm.status.tasks import (
+    ACTIVE_UPDATE,
+    PAUSED_UPDATE,
+    holds_resources,
+    is_global,
+    is_job,
+    live,
+    wanted,
+)
+from pyswarm.status.up_to_date import same_work
+from pyswarm.validation.constraints import node_matches
 
 ORPHAN_AFTER = 86_400.0
 """Seconds a node has to be down before its tasks count as lost."""

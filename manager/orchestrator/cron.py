@@ -14,9 +14,9 @@ from manager.orchestrator.jobs_state import busy
 from manager.state import Changed, Key, Plan, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import JobStatus, Service, Task
-from pyswarm.schedules import parse
 from pyswarm.specs import CronSchedule
-from pyswarm.tasks import is_job, iteration_of
+from pyswarm.status.tasks import is_job, iteration_of
+from pyswarm.validation.schedules import parse
 
 
 class CronOrchestrator:

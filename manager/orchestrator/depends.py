@@ -21,11 +21,11 @@ from collections.abc import Iterable
 from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import paused
 from manager.state import View
-from pyswarm.hindrances import NOT_DEPLOYED
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.specs import Dependency
-from pyswarm.tasks import age_order, is_job, iteration_of, running, slot_key, wanted
-from pyswarm.up_to_date import Matcher
+from pyswarm.status.pending_reasons import NOT_DEPLOYED
+from pyswarm.status.tasks import age_order, is_job, iteration_of, running, slot_key, wanted
+from pyswarm.status.up_to_date import Matcher
 
 _WORDS = {
     "service_started": "started",

@@ -12,11 +12,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
-from manager.scheduler.homes import one_at_a_time
+from manager.scheduler.volume_affinity import one_at_a_time
 from manager.state import Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.specs import update_config
-from pyswarm.tasks import SELF_ENDED, age_order, live, running, slot_key
+from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
 PATIENCE = 60.0
 """Seconds that a successor has to get RUNNING."""

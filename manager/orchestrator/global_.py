@@ -6,8 +6,8 @@ from collections.abc import Container
 
 from manager.orchestrator import update
 from manager.orchestrator.slots import ServiceContext, Slot, end, fill, group, release, settle
-from pyswarm.constraints import keeps_tasks, takes_new_tasks
 from pyswarm.objects import Node, TaskState
+from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 
 def reconcile(context: ServiceContext) -> None:

@@ -23,10 +23,10 @@ from manager.orchestrator.slots import (
     group,
     settle,
 )
-from pyswarm.constraints import keeps_tasks, takes_new_tasks
 from pyswarm.objects import JobStatus, Node, Task, TaskState
-from pyswarm.restarts import should_restart
-from pyswarm.tasks import is_global, iteration_of
+from pyswarm.status.restarts import should_restart
+from pyswarm.status.tasks import is_global, iteration_of
+from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
 
 def reconcile(context: ServiceContext) -> None:

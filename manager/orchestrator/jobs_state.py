@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from manager.state import View
-from pyswarm.constraints import takes_new_tasks
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.tasks import is_global, iteration_of, live
+from pyswarm.status.tasks import is_global, iteration_of, live
+from pyswarm.validation.constraints import takes_new_tasks
 
 
 def due(service: Service) -> bool:

@@ -16,7 +16,7 @@ from dataclasses import replace
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
-from pyswarm.tasks import age_order, ended_at, lost, slot_key, wanted
+from pyswarm.status.tasks import age_order, ended_at, lost, slot_key, wanted
 
 LINGER = 10.0
 """Seconds that a container made by hand is there after its end, so that whoever waits for it learns how it ended."""

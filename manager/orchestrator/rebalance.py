@@ -15,15 +15,15 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
-from manager.orchestrator.moves import begun, refuges, taken_by
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
+from manager.orchestrator.volume_migration import begun, refuges, taken_by
 from manager.scheduler.filters import reason_against, request_of, same_for_placement
 from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
 from manager.state import Changed, Key, Plan, View
-from pyswarm.constraints import takes_new_tasks
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, Volume
-from pyswarm.tasks import running, updating
+from pyswarm.status.tasks import running, updating
+from pyswarm.validation.constraints import takes_new_tasks
 
 KEY: Key = ("cluster", "rebalance")
 MOVES_PER_SERVICE = 1

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from manager.orchestrator import update
+from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
-from manager.orchestrator.victims import slots_to_remove
 
 MOST_NEW = 1_000
 """Tasks made in one plan; the rest is planned right after, so that no transaction grows without limit."""

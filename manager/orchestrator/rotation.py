@@ -16,8 +16,8 @@ from dataclasses import replace
 
 from manager.keys.trust import signer_of
 from manager.state import Changed, Key, Plan, View
-from pyswarm import pki
 from pyswarm.objects import Cluster, Node, NodeState
+from pyswarm.transport import pki
 
 BATCH = 30
 """Nodes that renew at the same time (SwarmKit's)."""

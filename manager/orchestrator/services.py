@@ -14,7 +14,7 @@ from manager.orchestrator.tasks import node_lost
 from manager.scheduler.filters import same_for_placement
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState
-from pyswarm.tasks import (
+from pyswarm.status.tasks import (
     fits_nowhere,
     held_up,
     holds_resources,

@@ -14,12 +14,12 @@ from typing import Literal
 
 from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
-from manager.scheduler.homes import one_at_a_time
+from manager.scheduler.volume_affinity import one_at_a_time
 from manager.state import Key, Plan, View
-from pyswarm import restarts
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.specs import UpdateConfig, update_config
-from pyswarm.tasks import (
+from pyswarm.status import restarts
+from pyswarm.status.tasks import (
     SELF_ENDED,
     age_order,
     holds_resources,
@@ -32,7 +32,7 @@ from pyswarm.tasks import (
     updating,
     wanted,
 )
-from pyswarm.up_to_date import Matcher
+from pyswarm.status.up_to_date import Matcher
 
 STOP_TIMEOUT = 60.0
 """Seconds that a successor waits for its predecessor to stop, unless its grace period is longer."""

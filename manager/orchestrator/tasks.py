@@ -7,7 +7,7 @@ from dataclasses import replace
 from manager.state import View
 from pyswarm.objects import Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import TaskSpec
-from pyswarm.tasks import PAUSED_UPDATE, lost
+from pyswarm.status.tasks import PAUSED_UPDATE, lost
 
 
 def paused(service: Service) -> bool:

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from manager.orchestrator.room import Room
+from manager.orchestrator.capacity import Room
 from manager.orchestrator.slots import (
     ROLLED_OUT,
     ServiceContext,
@@ -31,9 +31,9 @@ from manager.orchestrator.slots import (
     rollout_config,
     succeed,
 )
-from pyswarm.hindrances import FOR_A_PLACE
 from pyswarm.objects import Task, TaskState, UpdateStatus
-from pyswarm.tasks import (
+from pyswarm.status.pending_reasons import FOR_A_PLACE
+from pyswarm.status.tasks import (
     NO_PROGRESS,
     PAUSED_UPDATE,
     SELF_ENDED,

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from manager.raft import log_settings
 from manager.raft.versions import Version
-from pyswarm.pki import ETCD_NAME
 from pyswarm.specs import RaftSettings
+from pyswarm.transport.pki import ETCD_NAME
 
 CLIENT_PORT = 2379
 PEER_PORT = 2380

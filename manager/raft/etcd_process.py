@@ -23,14 +23,14 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
-from manager.raft.etcd_trouble import PeersSilent, damaged, diagnose
+from manager.raft.etcd_errors import PeersSilent, damaged, diagnose
 from manager.raft.versions import Version, check_data, check_version, parse_version, shown
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
-from pyswarm.nodeconfig import write_private
-from pyswarm.pki import KeyPair, revocation_list
-from pyswarm.rpc import TLS
+from pyswarm.host.nodeconfig import write_private
+from pyswarm.transport.pki import KeyPair, revocation_list
+from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 LOG_LIMIT = 16 * 1024**2

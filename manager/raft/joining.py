@@ -23,8 +23,8 @@ from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import in_step
 from pyswarm.concurrency import beside, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
-from pyswarm.nodeconfig import write_private
-from pyswarm.rpc import TLS
+from pyswarm.host.nodeconfig import write_private
+from pyswarm.transport.rpc import TLS
 
 log = logging.getLogger(__name__)
 

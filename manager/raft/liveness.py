@@ -18,7 +18,7 @@ import socket
 from collections.abc import Collection
 from contextlib import ExitStack
 
-from pyswarm.nodeconfig import Ports
+from pyswarm.host.nodeconfig import Ports
 
 PERIOD = 0.5
 """Seconds between two probes."""

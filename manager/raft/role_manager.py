@@ -31,7 +31,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Node
-from pyswarm.rpc import Peer
+from pyswarm.transport.rpc import Peer
 
 log = logging.getLogger(__name__)
 

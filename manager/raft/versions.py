@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 
 from pyswarm.errors import Conflict, Fatal
-from pyswarm.known_faults import faults
+from pyswarm.host.known_faults import faults
 
 Version = tuple[int, int, int]
 

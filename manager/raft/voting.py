@@ -13,11 +13,11 @@ from manager.keys.sealer import Sealer
 from manager.raft import joining
 from manager.raft.etcd_config import EtcdConfig
 from manager.raft.etcd_process import EtcdProcess
-from pyswarm import nodeconfig
 from pyswarm.api import JoinRaftResponse
 from pyswarm.errors import Conflict, PermissionDenied, PyswarmError, Unavailable
-from pyswarm.nodeconfig import SEAL_KEY, NodeConfig
-from pyswarm.rpc import Stub, channel
+from pyswarm.host import nodeconfig
+from pyswarm.host.nodeconfig import SEAL_KEY, NodeConfig
+from pyswarm.transport.rpc import Stub, channel
 
 log = logging.getLogger(__name__)
 

@@ -12,16 +12,16 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 
-from manager.scheduler.homes import Homes, one_at_a_time
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
+from manager.scheduler.volume_affinity import Homes, one_at_a_time
 from manager.state import Changed, View
-from pyswarm import docker_socket
-from pyswarm.constraints import Constraint, normal_architecture, parse_all, unmatched
-from pyswarm.devices import is_name, kind_of, serves
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Service, Task, TaskState
 from pyswarm.specs import GenericResource
-from pyswarm.tasks import holds_resources, wanted
+from pyswarm.status import docker_socket
+from pyswarm.status.tasks import holds_resources, wanted
+from pyswarm.validation.constraints import Constraint, normal_architecture, parse_all, unmatched
+from pyswarm.validation.devices import is_name, kind_of, serves
 
 BUILT_IN_DRIVERS = {
     "Volume": frozenset({"", "local"}),

@@ -17,9 +17,9 @@ from typing import Protocol
 from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
 from manager.state import View
-from pyswarm.constraints import label_of
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState
-from pyswarm.tasks import live
+from pyswarm.status.tasks import live
+from pyswarm.validation.constraints import label_of
 
 Rank = tuple[float, ...]
 

@@ -22,12 +22,12 @@ from manager.scheduler.filters import (
     same_for_placement,
     static_reason,
 )
-from manager.scheduler.homes import Homes, held_up
 from manager.scheduler.place import Placer
 from manager.scheduler.usage import Usage, is_waiting
+from manager.scheduler.volume_affinity import Homes, held_up
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, Service, Task, TaskState, Volume
-from pyswarm.tasks import holds_resources, running, wanted
+from pyswarm.status.tasks import holds_resources, running, wanted
 
 ASSIGNED_MESSAGE = "scheduler assigned task to node"
 CONFIRMED_MESSAGE = "scheduler confirmed task can run on preassigned node"

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from manager.state import View
 from pyswarm.objects import Task, TaskState, alive, volume_name
 from pyswarm.specs import GenericResource, PortConfig
-from pyswarm.tasks import wanted
+from pyswarm.status.tasks import wanted
 
 HostPort = tuple[int, str, str]
 """(port, protocol, address of the node or "" for every one)."""

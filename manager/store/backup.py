@@ -32,9 +32,9 @@ from google.protobuf.message import DecodeError
 from manager.store import Store
 from manager.store.schema import refuse_newer
 from pyswarm.errors import Fatal, Invalid
-from pyswarm.nodeconfig import write_private
+from pyswarm.host.nodeconfig import write_private
 from pyswarm.objects import KINDS, Kind, Object, kind_of
-from pyswarm.wire import decode, encode
+from pyswarm.transport.wire import decode, encode
 
 MAGIC = b"PYSWARM BACKUP 1\n"
 SEALED = b"PYSWARM SEALED BACKUP 1\n"

@@ -41,8 +41,8 @@ from manager.store.layout import (
 )
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import Kind, Object, unique_name
-from pyswarm.rpc import TLS
-from pyswarm.wire import decode, encode
+from pyswarm.transport.rpc import TLS
+from pyswarm.transport.wire import decode, encode
 
 PREFIX = "/pyswarm"
 _FIRST_PAGE = 128

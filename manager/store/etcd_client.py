@@ -30,8 +30,8 @@ from pyswarm.errors import (
     PyswarmError,
     Unavailable,
 )
-from pyswarm.pki import ETCD_NAME
-from pyswarm.rpc import FIXED_WINDOW, TLS
+from pyswarm.transport.pki import ETCD_NAME
+from pyswarm.transport.rpc import FIXED_WINDOW, TLS
 
 AVOID = 2.0
 """Seconds for which a failed endpoint is used only if there is no other."""

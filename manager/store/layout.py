@@ -1,6 +1,6 @@
 """What a commit checks and writes, and where objects lie in etcd's keys. Pure.
 
-<prefix>/obj/<kind>/<id>       the object (pyswarm.wire), without its version: that is etcd's mod_revision
+<prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire), without its version: that is etcd's mod_revision
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
 <prefix>/election/<lease>      a candidate, under its lease; the oldest key leads
 """
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from manager.store import Change, Delete, Put, StaleWrite
 from pyswarm.errors import Fatal, Invalid
 from pyswarm.objects import KINDS, Kind, kind_of, unique_name
-from pyswarm.wire import encode
+from pyswarm.transport.wire import encode
 
 MAX_OPERATIONS = 10_000
 """Keys that one commit may compare or write: etcd runs with --max-txn-ops of this. An object costs one, a

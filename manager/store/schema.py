@@ -1,8 +1,8 @@
 """The schema of the stored state: whether this version may read and write what is there. Pure.
 
 Fields and kinds of objects that are added do not change the schema: what is absent reads as its default, and fields
-that a version does not know are kept (`pyswarm.message`). It changes where an older version would do harm with
-what a newer one has written; then the leader raises the number in the cluster's record, once all managers know it.
+that a version does not know are kept (`pyswarm.transport.message`). It changes where an older version would do harm
+with what a newer one has written; then the leader raises the number in the cluster's record, once all managers know it.
 """
 
 from __future__ import annotations

@@ -15,13 +15,10 @@ from contextlib import asynccontextmanager
 from typing import Any
 
 from manager.dispatcher.broker import Conversation, LogBroker
-from manager.orchestrator.copies import backup_secret
+from manager.orchestrator.volume_replication import backup_secret
 from manager.state import View
 from pyswarm.api import AnswerInput, Demand, NodeCommand, NodeReply
-from pyswarm.concurrency import beside, until_first
-from pyswarm.errors import Conflict, Invalid, Unavailable, named
-from pyswarm.labels import KEPT_OF
-from pyswarm.node_commands import (
+from pyswarm.api.node_commands import (
     Answer,
     BackUpVolume,
     DigestVolume,
@@ -35,6 +32,9 @@ from pyswarm.node_commands import (
     SettleVolume,
     Still,
 )
+from pyswarm.concurrency import beside, until_first
+from pyswarm.docker.labels import KEPT_OF
+from pyswarm.errors import Conflict, Invalid, Unavailable, named
 from pyswarm.objects import Task, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 

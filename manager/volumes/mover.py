@@ -1,7 +1,7 @@
 """Volumes on their way to another node: the leader lets the two agents copy, and writes down how far they are.
 
-`manager.orchestrator.moves` decides what comes next. A manager that has just got the lead goes on with every move that
-the records tell of: a pass that was broken off is made again.
+`manager.orchestrator.volume_migration` decides what comes next. A manager that has just got the lead goes on with every
+move that the records tell of: a pass that was broken off is made again.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
-from manager.orchestrator.copies import copy_on
-from manager.orchestrator.moves import users
+from manager.orchestrator.volume_migration import users
+from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume

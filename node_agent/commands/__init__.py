@@ -1,1 +1,2 @@
-"""The commands to a node's agent, by what they are about; `pyswarm.node_commands` says what each takes and answers."""
+"""The commands to a node's agent, by what they are about; `pyswarm.api.node_commands` says what each takes and
+answers."""

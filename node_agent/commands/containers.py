@@ -7,13 +7,13 @@ from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from typing import Any
 
+from node_agent.archive.container_rootfs import target
+from node_agent.archive.files import Files
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.containers import Containers
-from node_agent.files import Files
-from node_agent.lifecycle import Stopping
-from node_agent.reach import target
-from node_agent.storage import Storage
-from pyswarm import node_commands as ask
+from node_agent.storage.task_storage import Storage
+from node_agent.task.containers import Containers
+from node_agent.task.lifecycle import Stopping
+from pyswarm.api import node_commands as ask
 
 
 class ContainerCommands:

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any, TypeVar, cast
 
 from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import NodeRequest
 from pyswarm.errors import Unavailable
-from pyswarm.node_commands import NodeRequest
 
 DEPTH = 4
 """Pieces of data that wait for whoever asked."""

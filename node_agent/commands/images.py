@@ -18,11 +18,11 @@ from node_agent.images.buildah import Images
 from node_agent.images.builder import Said
 from node_agent.images.listing import ImageSummary
 from node_agent.images.transfer import CHUNK
-from pyswarm import node_commands as ask
-from pyswarm.dockerfiles import PACKED
+from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.references import tagged
-from pyswarm.unpacking import unpack
+from pyswarm.host.unpacking import unpack
+from pyswarm.images.dockerfiles import PACKED
+from pyswarm.images.references import tagged
 
 DOWNLOAD_TIMEOUT = 60.0
 """Seconds that a server may be silent while it gives an archive."""

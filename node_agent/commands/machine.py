@@ -8,8 +8,8 @@ from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
-from node_agent.storage import Storage
-from pyswarm import node_commands as ask
+from node_agent.storage.task_storage import Storage
+from pyswarm.api import node_commands as ask
 
 
 class MachineCommands:

@@ -8,12 +8,12 @@ from dataclasses import asdict
 from typing import Any, Protocol
 
 from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.commands.settings import Settings
+from node_agent.commands.upgrades import Upgrades
 from node_agent.network.probe import Answers, Peer
-from node_agent.settings import Settings
-from node_agent.upgrades import Upgrades
-from pyswarm import node_commands as ask
+from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
 
 MOST_PROBED = 1000
 LONGEST_PROBE = 30.0

@@ -7,9 +7,9 @@ from collections.abc import AsyncIterator
 
 from node_agent.commands.exchange import Exchange, Handler, Handlers
 from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import NodeRequest, read
 from pyswarm.concurrency import beside
 from pyswarm.errors import Invalid, PyswarmError
-from pyswarm.node_commands import NodeRequest, read
 
 
 class Commands:

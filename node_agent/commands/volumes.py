@@ -8,18 +8,18 @@ from contextlib import aclosing
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
-from node_agent.storage import Storage
+from node_agent.storage.task_storage import Storage
 from node_agent.volumes.backup import Repository
 from node_agent.volumes.copy import TAR
-from node_agent.volumes.direct import Target
-from node_agent.volumes.still import Quieting
+from node_agent.volumes.freeze import Quieting
+from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
-from pyswarm import node_commands as ask
+from pyswarm.api import node_commands as ask
 from pyswarm.clock import SystemClock, rfc3339
-from pyswarm.labels import ANONYMOUS
+from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.objects import Task
-from pyswarm.tasks import running
+from pyswarm.status.tasks import running
 
 
 class VolumeCommands:

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from node_agent.health import checks, facts
-from pyswarm.message import own_fields
-from pyswarm.node_commands import Examine, Way
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.api.node_commands import Examine, Way
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.transport.message import own_fields
 
 
 def examine(config: NodeConfig | None, now: float, asked: Examine) -> Sequence[Mapping[str, Any]]:

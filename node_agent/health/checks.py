@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator, Sequence
 
 from node_agent.health.facts import Disk, MachineState, Way
 from node_agent.health.store import SLOW
-from pyswarm import human
-from pyswarm.known_faults import faults
+from pyswarm.docker import human
+from pyswarm.host.known_faults import faults
 from pyswarm.objects import Finding
 
 MIB, GIB = 1 << 20, 1 << 30

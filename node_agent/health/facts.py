@@ -16,9 +16,9 @@ from pathlib import Path
 
 from node_agent.health.nameservers import silent
 from node_agent.health.store import Store, look
-from pyswarm import pki
 from pyswarm.errors import PyswarmError
-from pyswarm.nodeconfig import STATE_DIR, NodeConfig
+from pyswarm.host.nodeconfig import STATE_DIR, NodeConfig
+from pyswarm.transport import pki
 
 PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
 """Programs of a node."""

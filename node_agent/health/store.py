@@ -8,8 +8,8 @@ import socket
 import ssl
 from dataclasses import dataclass
 
-from pyswarm.nodeconfig import NodeConfig
-from pyswarm.pki import ETCD_NAME
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.transport.pki import ETCD_NAME
 
 ANSWER_TIME = 3.0
 

@@ -26,7 +26,7 @@ from node_agent.images.naming import meant
 from node_agent.images.store import MANIFEST_LIMIT, StoredImage
 from node_agent.images.transfer import proven
 from pyswarm.errors import Invalid
-from pyswarm.references import familiar, parse
+from pyswarm.images.references import familiar, parse
 
 INDEX = "manifest.json"
 """The list of an archive's images, by their configuration, names and layers."""

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, cast
 
-from pyswarm import registries
 from pyswarm.errors import Invalid
-from pyswarm.registry_http import Credentials
+from pyswarm.images import registries
+from pyswarm.images.registry_http import Credentials
 
 
 def decode_header(value: str) -> Credentials:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import BuildImage
-from pyswarm.references import parse
+from pyswarm.images.references import parse
 
 _CAPABILITIES = ("CAP_AUDIT_WRITE", "CAP_MKNOD", "CAP_NET_RAW")
 """Those that docker gives to a step and buildah does not."""

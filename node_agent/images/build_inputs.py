@@ -12,8 +12,8 @@ from pathlib import Path
 
 from node_agent.images.dockerfile import Answer, Contents, Knows, Question, Settings, Written, written
 from node_agent.images.library import Library
-from node_agent.ports import ImageConfig
-from pyswarm.node_commands import BuildImage
+from node_agent.interfaces import ImageConfig
+from pyswarm.api.node_commands import BuildImage
 
 Build = Callable[[BuildImage, Written], Awaitable[str]]
 """Has buildah make an image; its id."""

@@ -11,18 +11,18 @@ import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 
-from node_agent import mounts
 from node_agent.images.archive import Archives
 from node_agent.images.builder import Builder
 from node_agent.images.clean import Cleaner
 from node_agent.images.copies import Copies
-from node_agent.images.holding import Holders
 from node_agent.images.library import Library
 from node_agent.images.listing import Listing
 from node_agent.images.lookup import Lookups
+from node_agent.images.mounts import Holders
 from node_agent.images.pull import Fetch, Pulls
 from node_agent.images.push import Pushes
-from node_agent.ports import Paths
+from node_agent.interfaces import Paths
+from node_agent.storage import mounts
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import PyswarmError
 

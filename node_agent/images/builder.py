@@ -19,11 +19,11 @@ from node_agent.images.build import build_flags
 from node_agent.images.build_inputs import BuildInputs
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
+from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds
-from pyswarm.dockerfiles import bases, ignored
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import RED, BuildImage
-from pyswarm.references import insecure, parse
+from pyswarm.images.dockerfiles import bases, ignored
+from pyswarm.images.references import insecure, parse
 
 _DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 OF_CONTAINER = "made of container "

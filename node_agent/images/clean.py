@@ -5,14 +5,14 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable, Collection, Sequence
 
-from node_agent.images.holding import Holders
 from node_agent.images.library import Library
+from node_agent.images.mounts import Holders
 from node_agent.images.naming import meant
 from node_agent.images.pull import Pulls
 from node_agent.images.store import StoredImage
+from pyswarm.docker.pruning import Chosen
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.pruning import Chosen
-from pyswarm.references import familiar, parse
+from pyswarm.images.references import familiar, parse
 
 _OLD_ENOUGH = 3600.0
 DISK_FULL, DISK_ENOUGH = 0.85, 0.80

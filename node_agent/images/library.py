@@ -10,10 +10,10 @@ from node_agent.images.origins import Origins
 from node_agent.images.program import Buildah
 from node_agent.images.registry import Registry
 from node_agent.images.store import ImageStore, StoredImage
-from node_agent.ports import Paths
+from node_agent.interfaces import Paths
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.references import Reference, insecure, parse
+from pyswarm.images.references import Reference, insecure, parse
 
 
 class Library:

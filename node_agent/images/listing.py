@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from node_agent.images.builder import OF_CONTAINER
-from node_agent.images.holding import Holders
 from node_agent.images.library import Library
+from node_agent.images.mounts import Holders
 from node_agent.images.naming import familiar_names
 from node_agent.images.store import StoredImage, unix_time
 from pyswarm.clock import rfc3339
-from pyswarm.references import familiar
+from pyswarm.images.references import familiar
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

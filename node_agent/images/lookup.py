@@ -12,7 +12,7 @@ from node_agent.images.library import Library
 from node_agent.images.naming import made_here
 from node_agent.images.registry import MANIFEST_TYPES, Manifest, Registry
 from pyswarm.errors import PyswarmError
-from pyswarm.references import HUB_INDEX, parse
+from pyswarm.images.references import HUB_INDEX, parse
 
 
 class Lookups:

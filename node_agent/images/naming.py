@@ -14,7 +14,7 @@ from typing import Any, cast
 from node_agent.images.program import Buildah
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.clock import Clock
-from pyswarm.references import Reference, familiar, other_spelling
+from pyswarm.images.references import Reference, familiar, other_spelling
 
 
 class Names:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import cast
 
 from node_agent.images.store import ImageStore, StoredImage
-from pyswarm.references import Reference, familiar, parse
+from pyswarm.images.references import Reference, familiar, parse
 
 
 class Origins:

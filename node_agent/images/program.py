@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
-from node_agent.ports import Paths
+from node_agent.interfaces import Paths
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
 
 Progress = Callable[[str], None]

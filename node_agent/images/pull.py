@@ -16,10 +16,10 @@ from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from node_agent.images.store import StoredImage
 from node_agent.images.transfer import Piece, proven, receive
-from node_agent.ports import ImageConfig
+from node_agent.interfaces import ImageConfig
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.references import Reference, parse
+from pyswarm.images.references import Reference, parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _DAY = 86_400.0

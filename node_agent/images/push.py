@@ -9,7 +9,7 @@ from node_agent.images.auth import auth_file, decode_header
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
 from pyswarm.errors import Invalid, PermissionDenied, PyswarmError
-from pyswarm.references import Reference, parse
+from pyswarm.images.references import Reference, parse
 
 
 class Pushes:

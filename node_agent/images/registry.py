@@ -14,8 +14,8 @@ from itertools import islice
 from typing import Any, cast
 
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
-from pyswarm.references import HUB_INDEX, Reference, insecure, is_digest
-from pyswarm.registry_http import Answer, Credentials, RegistryHost
+from pyswarm.images.references import HUB_INDEX, Reference, insecure, is_digest
+from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
 
 MANIFEST_TYPES = (
     "application/vnd.oci.image.index.v1+json",

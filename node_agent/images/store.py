@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
-from node_agent.ports import ImageConfig
+from node_agent.interfaces import ImageConfig
+from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, Fatal, Invalid
-from pyswarm.moments import parse_rfc3339
-from pyswarm.references import Reference, image_id, parse
+from pyswarm.images.references import Reference, image_id, parse
 from pyswarm.specs import Healthcheck
 
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.-]+\Z")

@@ -7,10 +7,10 @@ import socket
 from collections.abc import Sequence
 from pathlib import Path
 
+from node_agent.interfaces import BindMount, Paths
 from node_agent.network.plan import etc_hosts
 from node_agent.network.plan.interfaces import TaskPlan
 from node_agent.network.plan.resolv_conf import ResolvConf, host_resolv_file, parse_resolv, resolv_file
-from node_agent.ports import BindMount, Paths
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec
 

@@ -19,6 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.network import dns, link_messages, namespaces, netlink, nft, resolver_rules, route_messages
+from node_agent.network.conntrack_cleanup import Known, Leftovers, Memory
 from node_agent.network.fabric_changes import (
     FAMILY_TABLE,
     FAMILY_TABLE6,
@@ -36,7 +37,6 @@ from node_agent.network.fabric_changes import (
 from node_agent.network.fabric_reading import Actual, read_actual
 from node_agent.network.host import load_bridge_filter, raise_neighbour_limits
 from node_agent.network.host_side import TRANSIT_INDEX, HostSide
-from node_agent.network.leftovers import Known, Leftovers, Memory
 from node_agent.network.plan.addresses import Node, veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.overlay import NOTHING, NetworkPlan, local_plan, sorted_peers, tunnel_mtu
@@ -46,7 +46,7 @@ from node_agent.network.plan.rules import merge
 from node_agent.network.probe import Here
 from node_agent.network.tunnel import Tunnel
 from pyswarm.errors import Conflict, Fatal, Invalid, PyswarmError
-from pyswarm.lan_networks import MODES
+from pyswarm.validation.lan_networks import MODES
 
 _log = logging.getLogger(__name__)
 _MAX_PREFIX = 11

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from node_agent.network import link_messages, netlink, nft, route_messages
+from node_agent.network.conntrack_cleanup import Known, changed_networks
 from node_agent.network.host_side import RULE_PRIORITY, TRANSIT_INDEX
-from node_agent.network.leftovers import Known, changed_networks
 from node_agent.network.plan.addresses import veth_name
 from node_agent.network.plan.interfaces import Interface, TaskPlan
 from node_agent.network.plan.overlay import NetworkPlan, Peer, sorted_peers

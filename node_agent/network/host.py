@@ -12,7 +12,7 @@ from pathlib import Path
 from node_agent.network import netlink
 from node_agent.network.link_messages import lan_link
 from node_agent.network.netlink import Link
-from pyswarm.lan_networks import MODES
+from pyswarm.validation.lan_networks import MODES
 
 SYSCTLS = Path("/proc/sys/net")
 _NEIGHBOURS = {"gc_thresh1": 8192, "gc_thresh2": 49152, "gc_thresh3": 65536}

@@ -8,14 +8,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from node_agent.network import firewalls, link_messages, namespaces, netlink, nft, route_messages
+from node_agent.network.conntrack_cleanup import Memory
 from node_agent.network.host import Forwarding
-from node_agent.network.leftovers import Memory
 from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node, transit_addresses
 from node_agent.network.plan.interfaces import Interface
 from node_agent.network.plan.published_ports import PortPlan
 from node_agent.network.plan.rules import TRANSIT, TRANSIT_MARK
 from pyswarm.errors import Unavailable
-from pyswarm.lan_networks import MODES
+from pyswarm.validation.lan_networks import MODES
 
 TRANSIT_INDEX = 2
 """Of the transit's end in the fabric."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from node_agent.interfaces import Paths
 from node_agent.network import namespaces
 from node_agent.network.plan.published_ports import Server
-from node_agent.opening import open_ports
-from node_agent.ports import Paths
+from node_agent.task.readiness import open_ports
 
 
 class Listening:

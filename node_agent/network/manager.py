@@ -12,6 +12,7 @@ import logging
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
+from node_agent.interfaces import BindMount, Paths
 from node_agent.network import dns, fabric, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
@@ -27,9 +28,8 @@ from node_agent.network.plan.managers import ManagerPorts, keep_from
 from node_agent.network.port_claims import PortClaims, taken_words
 from node_agent.network.probe import Answers, Peer, probe
 from node_agent.network.relay import Relay
-from node_agent.ports import BindMount, Paths
-from pyswarm import labels
 from pyswarm.concurrency import Background
+from pyswarm.docker import labels
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig

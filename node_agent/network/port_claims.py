@@ -8,7 +8,7 @@ import socket
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from node_agent.network import occupants
+from node_agent.network import port_owners
 from node_agent.network.attached_tasks import AttachedTask
 from node_agent.network.plan.addresses import is_v4
 from node_agent.network.plan.published_ports import bound_host
@@ -60,7 +60,7 @@ class PortClaims:
                 try:
                     item = _bind(port)
                 except OSError as exc:
-                    if exc.errno == errno.EADDRINUSE and occupants.sockets(port):
+                    if exc.errno == errno.EADDRINUSE and port_owners.sockets(port):
                         raise Conflict(taken_words(port)) from exc
                     raise Conflict(
                         f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_WAY_OUT}"
@@ -88,7 +88,7 @@ class PortClaims:
                 self._not_held.discard(key)
             except (OSError, Invalid) as exc:
                 self._warn_not_held(key, port, exc)
-                if isinstance(exc, OSError) and exc.errno == errno.EADDRINUSE and occupants.sockets(port):
+                if isinstance(exc, OSError) and exc.errno == errno.EADDRINUSE and port_owners.sockets(port):
                     taken.add(key)
         self._taken = frozenset(taken)
 
@@ -142,7 +142,7 @@ def _bind(port: PortConfig) -> socket.socket:
 
 def taken_words(port: PortConfig) -> str:
     return (
-        f"port {_text(port)} of this node is in use by {occupants.who(port)}: stop that (`ss -ltnup` shows "
+        f"port {_text(port)} of this node is in use by {port_owners.who(port)}: stop that (`ss -ltnup` shows "
         "it), or publish another port"
     )
 

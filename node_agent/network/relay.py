@@ -17,7 +17,7 @@ from collections import deque
 from collections.abc import Mapping
 from typing import cast
 
-from node_agent.network.carrier import SERVING, Carrier, Target, tell
+from node_agent.network.tcp_proxy import SERVING, Carrier, Target, tell
 from pyswarm.concurrency import Background
 
 _log = logging.getLogger(__name__)
@@ -139,7 +139,7 @@ class Relay:
         with ours, theirs:
             try:
                 process = await asyncio.create_subprocess_exec(
-                    *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "node_agent.network.carrier"),
+                    *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", "node_agent.network.tcp_proxy"),
                     str(theirs.fileno()),
                     stdin=asyncio.subprocess.DEVNULL,
                     pass_fds=[theirs.fileno()],

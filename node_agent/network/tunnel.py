@@ -27,7 +27,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from node_agent.network import link_messages, namespaces, netlink, route_messages
 from pyswarm.errors import Conflict, MissingProgram, Unavailable
-from pyswarm.nodeconfig import write_private
+from pyswarm.host.nodeconfig import write_private
 
 KEEPALIVE = 25
 """Seconds. A peer that gets it is greeted at once: of two nodes the one that hears of the other last opens the

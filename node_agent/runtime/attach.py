@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Literal
 
-from node_agent.ports import ExecEvent, ExecInput
+from node_agent.interfaces import ExecEvent, ExecInput
 from pyswarm.concurrency import beside, until_first
 
 _PACKET = 1 << 16

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_agent.runtime.oci_spec.context import DeviceNode, Json
-from pyswarm.devices import is_name, kind_of, serves
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 from pyswarm.specs import DeviceRequest, GenericResource
+from pyswarm.validation.devices import is_name, kind_of, serves
 
 log = logging.getLogger(__name__)
 

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, fields
 from functools import cached_property
 from pathlib import Path
 
-from node_agent.ports import Exit
+from node_agent.interfaces import Exit
 from node_agent.runtime import cgroups, conmon
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.execs import kill_session

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Any
 
-from node_agent.ports import ExecRequest
+from node_agent.interfaces import ExecRequest
 from node_agent.runtime import users
 from node_agent.runtime.oci_spec.process import capability_sets
-from pyswarm import capabilities
 from pyswarm.errors import Invalid
+from pyswarm.validation import capabilities
 
 Json = dict[str, Any]
 

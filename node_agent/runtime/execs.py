@@ -21,12 +21,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from node_agent.ports import ExecEvent, ExecInput
+from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.runtime.processes import writable
 from pyswarm.api import FOLLOWED
 from pyswarm.concurrency import beside, first_result
-from pyswarm.container_state import not_started
 from pyswarm.errors import Invalid
+from pyswarm.status.container_state import not_started
 
 _CHUNK = 1 << 16
 _MOST_QUEUED = 32

@@ -18,8 +18,8 @@ from pathlib import Path
 from node_agent.runtime import apparmor, seccomp
 from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, DeviceNode, Host
 from node_agent.runtime.oci_spec.process import INFINITY, RLIMITS
-from pyswarm import capabilities
 from pyswarm.errors import MissingProgram
+from pyswarm.validation import capabilities
 
 INIT_PROGRAMS = ("/usr/bin/catatonit", "/usr/libexec/podman/catatonit", "/usr/bin/tini-static")
 """Static programs that serve as a container's first process, as docker-init does."""

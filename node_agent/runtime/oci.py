@@ -24,7 +24,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from node_agent.ports import ExecEvent, ExecInput, ExecRequest, Exit, Launch, Paths
+from node_agent.interfaces import ExecEvent, ExecInput, ExecRequest, Exit, Launch, Paths
 from node_agent.runtime import (
     attach,
     cdi,
@@ -47,10 +47,10 @@ from node_agent.runtime.programs import OciRuntimes
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.nodeconfig import CgroupDriver
+from pyswarm.host.nodeconfig import CgroupDriver
 from pyswarm.objects import ContainerStats, Task
-from pyswarm.signals import signal_number
 from pyswarm.specs import ContainerSpec
+from pyswarm.validation.signals import signal_number
 
 log = logging.getLogger(__name__)
 

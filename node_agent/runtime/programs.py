@@ -11,7 +11,7 @@ from pathlib import Path
 from node_agent.runtime import host
 from node_agent.runtime.processes import readable
 from pyswarm.errors import Fatal, Invalid
-from pyswarm.limits import lacking
+from pyswarm.host.limits import lacking
 
 _ALIASES: Mapping[str, str] = {"io.containerd.runc.v2": "runc", "oci": "runc"}
 _WELL_KNOWN = ("crun", "kata-runtime", "runc", "runsc", "youki")

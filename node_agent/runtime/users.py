@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from node_agent.mounts import open_in_root
+from node_agent.storage.mounts import open_in_root
 from pyswarm.errors import Invalid
 
 _MAX_FILE = 4 << 20

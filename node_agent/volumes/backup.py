@@ -18,8 +18,8 @@ from typing import Any
 
 from node_agent.volumes.copy import Still, VolumeReceiver, VolumeSender
 from node_agent.volumes.store import remove_tree
+from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Invalid, MissingProgram, NotFound
-from pyswarm.moments import parse_rfc3339
 from pyswarm.specs import KEEP
 
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")

@@ -18,7 +18,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from node_agent import mounts
+from node_agent.storage import mounts
 from node_agent.volumes.backup import Repository, VolumeBackups
 from node_agent.volumes.copies import COPIED, RECEIVED, WRITER
 from node_agent.volumes.copy import (
@@ -31,13 +31,13 @@ from node_agent.volumes.copy import (
     digest_of_list,
     flush,
 )
-from node_agent.volumes.direct import Coming, Direct, Target
-from node_agent.volumes.still import Quieting, Stillness
+from node_agent.volumes.freeze import Quieting, Stillness
+from node_agent.volumes.peer_transfer import Coming, Direct, Target
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from pyswarm.clock import Clock
 from pyswarm.concurrency import beside, until_first
+from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Unavailable
-from pyswarm.labels import KEPT_OF
 
 
 class VolumeMoves:

@@ -18,10 +18,10 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any, cast
 
-from node_agent import mounts
+from node_agent.storage import mounts
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
-from pyswarm.mount_options import without_passwords
 from pyswarm.specs import NO_SIZE, VolumeSpec
+from pyswarm.validation.mount_options import without_passwords
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}\Z")
 _RECORD = "volume.json"

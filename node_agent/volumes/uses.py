@@ -9,10 +9,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 
-from node_agent.ports import Paths
+from node_agent.interfaces import Paths
 from node_agent.volumes.store import LocalVolume, VolumeStore
+from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import PyswarmError
-from pyswarm.labels import ANONYMOUS
 
 MOST_HELD = 2_000
 """Volumes that the managers are told of when the agent connects."""

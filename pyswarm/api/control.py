@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -27,6 +26,7 @@ from pyswarm.specs import (
     ServiceSpec,
     VolumeSpec,
 )
+from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,7 +84,7 @@ class ListRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskCounts(Message):
-    """A service's tasks, as `pyswarm.counts` counts them."""
+    """A service's tasks, as `pyswarm.status.replica_counts` counts them."""
 
     running: int = 0
     desired: int = 0

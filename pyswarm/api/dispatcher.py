@@ -11,13 +11,13 @@ from pyswarm.api.streams import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.message import Message, dataclass
 from pyswarm.objects import (
     ContainerStats,
     Node,
     NodeDescription,
     TaskStatusUpdate,
 )
+from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

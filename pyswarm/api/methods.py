@@ -42,7 +42,6 @@ from pyswarm.api.dispatcher import (
     SocketPiece,
     UpdateStatusRequest,
 )
-from pyswarm.api.figures import FiguresRequest, FiguresResponse, StatsRequest, StatsResponse
 from pyswarm.api.membership import (
     IssueRequest,
     IssueResponse,
@@ -53,7 +52,16 @@ from pyswarm.api.membership import (
     SealKeysResponse,
     UnlockRequest,
 )
-from pyswarm.api.people import (
+from pyswarm.api.streams import (
+    ExecInputMessage,
+    ExecOutputMessage,
+    LogMessage,
+    LogsRequest,
+    NodeCommand,
+    NodeReply,
+)
+from pyswarm.api.usage import FiguresRequest, FiguresResponse, StatsRequest, StatsResponse
+from pyswarm.api.users import (
     IssueClientRequest,
     IssueClientResponse,
     RemoveUserRequest,
@@ -63,14 +71,6 @@ from pyswarm.api.people import (
     SignInResponse,
     UsersResponse,
 )
-from pyswarm.api.streams import (
-    ExecInputMessage,
-    ExecOutputMessage,
-    LogMessage,
-    LogsRequest,
-    NodeCommand,
-    NodeReply,
-)
 from pyswarm.objects import (
     Assignments,
     User,
@@ -79,7 +79,7 @@ from pyswarm.objects import (
 Role = Literal["anyone", "worker", "manager", "admin", "user"]
 """anyone: no certificate needed (the join listener). worker: any node of the cluster, for itself alone.
 manager: a manager node. admin: the local socket's group, or a client certificate of a context. user: a person whom the
-cluster's record knows: `manager.control.access` says what they may."""
+cluster's record knows: `manager.control.auth.rbac` says what they may."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

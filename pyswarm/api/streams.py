@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.message import Message, dataclass
+from pyswarm.transport.message import Message, dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +43,7 @@ class LogMessage(Message):
     warning: str = ""
     lines: bytes = b""
     """Instead of `stream` and `data` many lines of a task, of which the first has the time `nanos`: see
-    `pyswarm.log_batches`."""
+    `pyswarm.logs.batches`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,7 +87,7 @@ class ExecOutputMessage(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeCommand(Message):
-    """A request to one node's agent, of those in `pyswarm.node_commands`."""
+    """A request to one node's agent, of those in `pyswarm.api.node_commands`."""
 
     node: str = ""
     """Node id; "" is the node of the manager that is asked."""

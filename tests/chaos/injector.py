@@ -16,9 +16,9 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 
 from cli.machine.lab import Lab, Machine
-from pyswarm import supervisor
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError
+from pyswarm.host import supervisor
 from tests.chaos import clocks, disks
 from tests.chaos.members import Members, NoEffect
 from tests.chaos.plan import LEADER, Fault, Kind

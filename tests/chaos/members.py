@@ -18,17 +18,18 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
+from cli.commands.trust import progress
 from cli.machine.lab import Lab, Machine
-from cli.trust import progress
 from manager.keys.identity import node_tls
 from manager.raft.membership import Membership
 from manager.raft.voting import etcd_config
 from manager.store.etcd import EtcdStore
-from pyswarm import nodeconfig, pki
 from pyswarm.api import RotateRequest
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.host import nodeconfig
 from pyswarm.objects import Node, NodeState
+from pyswarm.transport import pki
 from tests.chaos.plan import Kind
 from tests.e2e.machine import processes
 

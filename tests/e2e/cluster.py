@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import TypeVar
 
 from cli.machine import initializing, leaving
-from pyswarm import nodeconfig, supervisor
 from pyswarm.api import NodeCommand
 from pyswarm.client import Client
 from pyswarm.errors import PyswarmError
-from pyswarm.nodeconfig import NodeConfig, Ports
+from pyswarm.host import nodeconfig, supervisor
+from pyswarm.host.nodeconfig import NodeConfig, Ports
 from pyswarm.objects import Service, Task, TaskState
 from tests import lane
 from tests.e2e.machine import processes, serves

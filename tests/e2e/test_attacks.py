@@ -25,7 +25,6 @@ from hypothesis import strategies as st
 
 from cli.machine import joining
 from cli.machine.joining import JoinOptions
-from pyswarm import pki
 from pyswarm.api import (
     METHODS,
     AssignmentsRequest,
@@ -49,8 +48,9 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
-from pyswarm.rpc import MAX_MESSAGE, OPTIONS, TLS, Stub, channel
 from pyswarm.specs import Platform, Resources
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import MAX_MESSAGE, OPTIONS, TLS, Stub, channel
 from tests.e2e.cluster import Cluster, until
 from tests.e2e.test_secrets import files_with
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm import nodeconfig
+from pyswarm.host import nodeconfig
 from pyswarm.objects import NodeState
 from pyswarm.specs import NodeSpec
 from tests.e2e.cluster import SLEEPER, busybox_context, until

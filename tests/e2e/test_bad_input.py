@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cli.machine import initializing
-from pyswarm import daemons
+from pyswarm.host import daemons
 from pyswarm.objects import KINDS, TaskState
 from pyswarm.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.e2e.cluster import SLEEPER, Cluster, until

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pyswarm import pki
 from pyswarm.clock import SystemClock
+from pyswarm.transport import pki
 from tests.e2e.cluster import Cluster, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]

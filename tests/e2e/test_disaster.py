@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm import nodeconfig, pki
+from pyswarm.host import nodeconfig
 from pyswarm.objects import NodeState
+from pyswarm.transport import pki
 from tests.chaos import clocks, disks
 from tests.e2e.cluster import SLEEPER, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, containers_of

@@ -13,8 +13,9 @@ from pathlib import Path
 import pytest
 
 from cli.machine.lab import Machine
-from pyswarm import nodeconfig, pki
+from pyswarm.host import nodeconfig
 from pyswarm.objects import NodeState, Task, TaskState
+from pyswarm.transport import pki
 from tests.e2e.callers import Caller
 from tests.e2e.cluster import SLEEPER, until
 from tests.e2e.lab_cluster import SERVE, WEB, LabCluster, containers_of, fetch, web_context

@@ -17,13 +17,14 @@ from typing import TypeVar
 import pytest
 
 from cli.machine.lab import Machine
-from pyswarm import nodeconfig, pki, supervisor
 from pyswarm.api import Empty
 from pyswarm.client import Client
 from pyswarm.errors import PermissionDenied, PyswarmError, Unavailable
+from pyswarm.host import nodeconfig, supervisor
 from pyswarm.objects import NodeState
-from pyswarm.rpc import TLS, Stub, channel
 from pyswarm.specs import ConfigSpec
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import TLS, Stub, channel
 from tests.e2e.cluster import SLEEPER, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster
 

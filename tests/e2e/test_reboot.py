@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm import daemons
+from pyswarm.host import daemons
 from pyswarm.objects import TaskState
 from pyswarm.specs import (
     ContainerSpec,

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.tmpfs import mounted
+from pyswarm.host.tmpfs import mounted
 from tests.e2e.cluster import SLEEPER, Cluster, until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]

@@ -15,15 +15,16 @@ from pathlib import Path
 
 import pytest
 
+from cli.commands.trust import Rotation, progress
 from cli.machine import joining
 from cli.machine.joining import JoinOptions
 from cli.machine.lab import Machine
-from cli.trust import Rotation, progress
 from manager.keys.sealer import Sealer
-from pyswarm import daemons, nodeconfig, pki, supervisor
 from pyswarm.errors import PermissionDenied
+from pyswarm.host import daemons, nodeconfig, supervisor
 from pyswarm.objects import NodeState
-from pyswarm.rpc import TLS
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import TLS
 from tests.cfssl_server import CfsslServer
 from tests.e2e.cluster import SLEEPER, Cluster, busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, containers_of

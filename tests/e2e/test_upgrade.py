@@ -18,7 +18,7 @@ from manager.keys.sealer import Sealer
 from manager.raft.voting import etcd_config
 from manager.store import Put
 from manager.store.etcd import EtcdStore
-from pyswarm import nodeconfig, supervisor
+from pyswarm.host import nodeconfig, supervisor
 from pyswarm.objects import SCHEMA_VERSION, Cluster
 from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch

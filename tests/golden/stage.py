@@ -14,12 +14,11 @@ from manager.allocator import Allocator
 from manager.control.desired import create_service, rollback_service, update_service
 from manager.control.volumes import bind_volume, restore_volume
 from manager.orchestrator import TaskUse, reconcilers
-from manager.orchestrator.copies import with_copy
+from manager.orchestrator.volume_replication import with_copy
 from manager.planner import Planner, Transaction
 from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View
 from pyswarm.clock import SeededIds
-from pyswarm.convergence.progress import Progress, assess
 from pyswarm.objects import (
     Cluster,
     Node,
@@ -54,7 +53,8 @@ from pyswarm.specs import (
     UpdateConfig,
     VolumeSpec,
 )
-from pyswarm.up_to_date import Known
+from pyswarm.status.convergence.progress import Progress, assess
+from pyswarm.status.up_to_date import Known
 
 START = 1_700_006_400.0
 """2023-11-15 00:00:00 UTC."""

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from node_agent.logs import Logs
-from node_agent.ports import Exit, ImageConfig, Launch, Paths, Wanted
+from node_agent.interfaces import Exit, ImageConfig, Launch, Paths, Wanted
+from node_agent.logs.log_files import Logs
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.processes import readable
 from pyswarm.objects import Task

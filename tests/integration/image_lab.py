@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from node_agent import mounts
 from node_agent.images.buildah import Images
-from node_agent.ports import Paths
-from pyswarm import tmpfs
-from pyswarm.node_commands import BuildImage
+from node_agent.interfaces import Paths
+from node_agent.storage import mounts
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.host import tmpfs
 
 BUSYBOX = Path("/bin/busybox")
 

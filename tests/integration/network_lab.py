@@ -20,8 +20,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
+from node_agent.interfaces import Paths
 from node_agent.network import link_messages, namespaces, netlink, route_messages
-from node_agent.ports import Paths
 from pyswarm.objects import (
     AllocatedPool,
     IngressPort,

@@ -12,8 +12,8 @@ import traceback
 from pathlib import Path
 from typing import Any
 
+from node_agent.interfaces import Paths
 from node_agent.network.manager import NetworkManager
-from node_agent.ports import Paths
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 
 

@@ -13,15 +13,16 @@ import aiohttp
 import pytest
 
 from engine_api import main
-from engine_api.call import Backend
+from engine_api.http.request import Backend
 from manager.engine_sockets import EngineSockets
-from pyswarm import nodeconfig, pki
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.local_socket import listen
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host import nodeconfig
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Cluster, Grant, User
-from pyswarm.pki import Subject
+from pyswarm.transport import pki
+from pyswarm.transport.local_socket import listen
+from pyswarm.transport.pki import Subject
 from tests.etcd_rig import free_port
 from tests.unit.cli_manager import CliManager
 

@@ -23,8 +23,8 @@ from manager.store import Put
 from manager.store.etcd import EtcdStore
 from manager.store.etcd_client import EtcdClient
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
-from pyswarm.pki import KeyPair, Subject, identity, issue
-from pyswarm.rpc import TLS
+from pyswarm.transport.pki import KeyPair, Subject, identity, issue
+from pyswarm.transport.rpc import TLS
 from tests.etcd_rig import CLUSTER, Member, free_port, manager_tls, new_root
 from tests.store_contract import task, within
 
@@ -188,7 +188,7 @@ async def test_second_start_on_one_directory_is_refused(
 _MANAGER = """
     import asyncio, pathlib, sys
     from manager.raft.etcd_process import EtcdConfig, EtcdProcess
-    from pyswarm.rpc import TLS
+    from pyswarm.transport.rpc import TLS
     async def main():
         directory, client, peer = pathlib.Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])
         pem = [(directory / f"tls/{name}.pem").read_bytes() for name in ("ca", "cert", "key")]

@@ -12,14 +12,15 @@ from typing import Any
 
 import pytest
 
-from node_agent import mounts
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Said
 from node_agent.images.program import Buildah
-from pyswarm import registries, tmpfs
+from node_agent.storage import mounts
+from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
-from pyswarm.node_commands import RED, BuildImage, BuildSecret
+from pyswarm.host import tmpfs
+from pyswarm.images import registries
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, LocalRegistry, built
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.local_socket import LocalSocket
+from pyswarm.transport.local_socket import LocalSocket
 
 pytestmark = pytest.mark.root
 

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
+from manager.raft.etcd_errors import MemberRemoved
 from manager.raft.etcd_process import EtcdProcess
-from manager.raft.etcd_trouble import MemberRemoved
 from manager.raft.membership import Membership, MemberState
 from manager.store import Put, Store, backup
 from manager.store.etcd_client import PUT, STATUS
@@ -23,8 +23,8 @@ from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import in_parts
 from pyswarm.concurrency import beside
 from pyswarm.errors import Conflict, NotFound, Unavailable
-from pyswarm.pki import KeyPair
-from pyswarm.wire import with_version
+from pyswarm.transport.pki import KeyPair
+from pyswarm.transport.wire import with_version
 from tests.etcd_rig import Group, manager_tls, new_root, three, when_ready
 from tests.store_contract import lead_once, service, take, task, within
 

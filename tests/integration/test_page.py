@@ -12,7 +12,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
-from cli.log_levels import level_of
+from cli.output.log_levels import level_of
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, looking
 from tests.integration.made_up import CLUSTER

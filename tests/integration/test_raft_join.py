@@ -17,8 +17,8 @@ import pytest
 from manager.keys.sealer import Sealer, new_key
 from manager.raft import joining
 from manager.raft import role_manager as module
+from manager.raft.etcd_errors import MemberRemoved
 from manager.raft.etcd_process import EtcdProcess
-from manager.raft.etcd_trouble import MemberRemoved
 from manager.raft.membership import Membership
 from manager.raft.role_manager import RoleManager
 from manager.store import Put, StaleWrite
@@ -27,9 +27,9 @@ from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import ManagerStatus, Node
-from pyswarm.pki import Subject, issue
-from pyswarm.rpc import TLS, Stub, add_service, channel, identify_tls
 from pyswarm.specs import NodeSpec
+from pyswarm.transport.pki import Subject, issue
+from pyswarm.transport.rpc import TLS, Stub, add_service, channel, identify_tls
 from tests.etcd_rig import CLUSTER, Group, Member, free_port, manager_tls, new_root
 from tests.store_contract import task, within
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.ports import BindMount, Paths
+from node_agent.interfaces import BindMount, Paths
 from node_agent.runtime import cdi, cgroups
 from node_agent.runtime.oci import Conmon
 from node_agent.runtime.processes import start_time

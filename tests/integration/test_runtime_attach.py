@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from node_agent.ports import ExecInput
+from node_agent.interfaces import ExecInput
 from node_agent.runtime import conmon
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import NotFound

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.ports import ExecEvent, ExecInput, ExecRequest
+from node_agent.interfaces import ExecEvent, ExecInput, ExecRequest
 from node_agent.runtime import cgroups, execs
 from node_agent.runtime.oci import Conmon
 from pyswarm.errors import Invalid, NotFound

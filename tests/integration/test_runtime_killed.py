@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.ports import ImageConfig, Launch, Paths
+from node_agent.interfaces import ImageConfig, Launch, Paths
 from node_agent.runtime.oci import Conmon
 from pyswarm.objects import Task
 from pyswarm.specs import ContainerSpec, TaskSpec

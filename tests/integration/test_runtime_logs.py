@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.logs import Limits, Logs
-from node_agent.ports import LogLine, Paths, Wanted
+from node_agent.interfaces import LogLine, Paths, Wanted
+from node_agent.logs.log_files import Limits, Logs
 from node_agent.runtime.oci import Conmon
 from pyswarm.specs import Driver, TaskSpec
 from tests.integration import containers

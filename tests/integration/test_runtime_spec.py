@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from node_agent import mounts
-from node_agent.ports import BindMount, ImageConfig, Paths
+from node_agent.interfaces import BindMount, ImageConfig, Paths
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci import Conmon
+from node_agent.storage import mounts
 from pyswarm.errors import Invalid
 from pyswarm.specs import (
     BlkioDevice,

@@ -15,16 +15,15 @@ from typing import Any
 
 import pytest
 
-from node_agent import mounts
-from node_agent import task_mounts as module
-from node_agent.engine_socket import renew
-from node_agent.ports import BindMount, ImageConfig, Paths
-from node_agent.reach import mount_points
-from node_agent.storage import Storage
+from node_agent.archive.container_rootfs import mount_points
+from node_agent.docker_socket.engine_socket import renew
+from node_agent.interfaces import BindMount, ImageConfig, Paths
+from node_agent.storage import mounts
+from node_agent.storage import task_mounts as module
+from node_agent.storage.task_storage import Storage
 from node_agent.volumes import LocalVolume, VolumeStore, copy_tree
-from pyswarm import tmpfs
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
-from pyswarm.mount_options import tmpfs as tmpfs_mount
+from pyswarm.host import tmpfs
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, TaskState, TaskStatus, Volume
 from pyswarm.specs import (
     ConfigSpec,
@@ -36,6 +35,7 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.validation.mount_options import tmpfs as tmpfs_mount
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab
 
@@ -397,7 +397,7 @@ async def test_shares_get_their_servers_address_and_keep_their_password(
         asked.append((source, data))
         raise OSError(errno.ENODEV, "No such device")
 
-    monkeypatch.setattr("node_agent.mounts.mount", refuse)
+    monkeypatch.setattr("node_agent.storage.mounts.mount", refuse)
     for number, (device, options) in enumerate(
         (
             ("//localhost/films", {"type": "cifs", "o": "username=tv,password=hunter2"}),

@@ -20,7 +20,7 @@ from manager.store.etcd_client import LEASE_REVOKE, TXN
 from manager.store.etcd_pb import rpc_pb2 as pb
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import Object, kind_of
-from pyswarm.pki import KeyPair
+from pyswarm.transport.pki import KeyPair
 from tests.etcd_rig import Member, new_root
 from tests.memory_store import MemoryStore
 from tests.store_contract import Backing, StoreContract, at, service, take, task, within

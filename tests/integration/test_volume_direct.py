@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
-from node_agent.volumes.direct import Coming, Direct, Target
 from node_agent.volumes.moves import VolumeMoves
-from pyswarm import pki
+from node_agent.volumes.peer_transfer import Coming, Direct, Target
 from pyswarm.clock import SystemClock
 from pyswarm.concurrency import beside
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.transport import pki
 
 pytestmark = pytest.mark.root
 

@@ -11,8 +11,8 @@ import pytest
 
 from node_agent.volumes import LocalVolume, VolumeStore
 from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.freeze import Quieting, Stillness
 from node_agent.volumes.moves import VolumeMoves
-from node_agent.volumes.still import Quieting, Stillness
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Task

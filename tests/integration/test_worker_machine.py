@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.logs import Logs
+from node_agent.interfaces import Paths, Wanted
+from node_agent.logs.log_files import Logs
 from node_agent.network.manager import NetworkManager
-from node_agent.ports import Paths, Wanted
 from node_agent.runtime.oci import Conmon
-from node_agent.storage import Storage
+from node_agent.storage.task_storage import Storage
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import (

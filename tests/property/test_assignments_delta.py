@@ -26,7 +26,7 @@ from pyswarm.objects import (
     Volume,
     terminal,
 )
-from pyswarm.wire import from_bytes, to_bytes
+from pyswarm.transport.wire import from_bytes, to_bytes
 from tests.property.histories import HISTORIES, History, Step
 
 MODEST = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])

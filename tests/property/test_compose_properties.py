@@ -23,7 +23,7 @@ from compose.plan import StackState, plan_stack
 from compose.project import Project
 from compose.read import decode, documents
 from compose.schema import PROJECT, canonical
-from compose.short import ShortSyntaxError, parse_port, parse_volume, shell_words
+from compose.short_syntax import ShortSyntaxError, parse_port, parse_volume, shell_words
 from compose.tree import Node, plain
 
 FAST = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -10,12 +10,12 @@ from hypothesis import HealthCheck, Phase, find, given, settings
 from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
-from engine_api.containers import asked, host_config, view
+from engine_api.containers import extra_fields, host_config, view
 from engine_api.containers.view import Container
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec
-from pyswarm.validate import service_problems
+from pyswarm.validation.validate import service_problems
 from tests.unit.docker_forms import FORMS
 
 WORD = st.text("abcxyz019-", min_size=1, max_size=8).map(lambda text: f"w{text}")
@@ -153,7 +153,9 @@ def _inspected(body: dict[str, Any]) -> dict[str, Any]:
     """As the API does it, without a cluster."""
     spec = host_config.service_spec("c", body, "n1", {})
     container = Container(task=None, service=Service(id="c", spec=spec))
-    return asked.completed(shown := view.inspect(container, {}, {}), asked.leftover(body, shown))
+    return extra_fields.completed(
+        shown := view.inspect(container, {}, {}), extra_fields.leftover(body, shown)
+    )
 
 
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])

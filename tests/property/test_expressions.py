@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pyswarm.names import part_of
+from pyswarm.docker.names import part_of
 
 EXPRESSIONS = st.recursive(
     st.sampled_from(("a", "b", ".", "[ab]", "[^a]", r"\d", r"\.", "^", "$", "")),

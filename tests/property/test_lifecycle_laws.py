@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from node_agent.lifecycle import (
+from node_agent.task.lifecycle import (
     Container,
     HealthPolicy,
     Step,

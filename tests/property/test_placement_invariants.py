@@ -11,8 +11,8 @@ from manager.allocator.ledger import Ledger, holds_addresses
 from manager.scheduler.scheduler import Scheduler
 from manager.scheduler.usage import Usage
 from manager.state import View
-from pyswarm.constraints import node_matches
 from pyswarm.objects import Network, Node, TaskState, alive
+from pyswarm.validation.constraints import node_matches
 from tests.property.histories import HISTORIES, History, Step
 
 MODEST = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -12,8 +12,8 @@ from pathlib import Path
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from node_agent.ports import Paths
-from node_agent.task_context import WorkerOptions
+from node_agent.interfaces import Paths
+from node_agent.task.context import WorkerOptions
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field, replace
 from typing import Literal, TypeVar
 
 from manager.dispatcher.service import Dispatcher
-from node_agent.lifecycle import Step, advance, exit_error, exit_state, next_step
-from node_agent.ports import Exit
+from node_agent.interfaces import Exit
 from node_agent.session import Outbox
 from node_agent.tables import Tables
+from node_agent.task.lifecycle import Step, advance, exit_error, exit_state, next_step
 from pyswarm.api import (
     AssignmentsRequest,
     HeartbeatRequest,
@@ -37,7 +37,7 @@ from pyswarm.objects import (
     TaskStatusUpdate,
     terminal,
 )
-from pyswarm.rpc import Peer
+from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")
 

@@ -12,12 +12,12 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from pyswarm.constraints import node_matches
-from pyswarm.convergence.giving_up import Patience
-from pyswarm.convergence.progress import assess
 from pyswarm.objects import NodeState, Service, Task, TaskState, alive
 from pyswarm.specs import Dependency
-from pyswarm.up_to_date import Known
+from pyswarm.status.convergence.deadline import Patience
+from pyswarm.status.convergence.progress import assess
+from pyswarm.status.up_to_date import Known
+from pyswarm.validation.constraints import node_matches
 from tests.sim import faults
 from tests.sim.cluster import SimCluster
 from tests.sim.invariants import (

@@ -10,7 +10,6 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from pyswarm.constraints import node_matches
 from pyswarm.objects import (
     Cluster,
     Network,
@@ -25,6 +24,7 @@ from pyswarm.objects import (
     volume_name,
 )
 from pyswarm.specs import update_config
+from pyswarm.validation.constraints import node_matches
 
 STOP_TIMEOUT = 60.0
 """Seconds after which a successor may start though its predecessor has not said that it stopped."""

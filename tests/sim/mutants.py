@@ -16,26 +16,26 @@ from manager import controller as controller_module
 from manager.allocator import allocator
 from manager.dispatcher import records
 from manager.orchestrator import (
+    capacity,
     constraints,
     cron,
     global_,
     jobs,
-    moves,
     reaper,
     replicated,
-    room,
     services,
     slots,
     update,
+    volume_migration,
 )
-from manager.scheduler import filters, homes, scheduler
+from manager.scheduler import filters, scheduler, volume_affinity
 from manager.state import Reconciler, State
 from manager.store import Fence, Store
-from pyswarm import restarts, up_to_date
 from pyswarm.clock import Clock
-from pyswarm.constraints import node_matches
-from pyswarm.convergence import progress
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, TaskStatus
+from pyswarm.status import restarts, up_to_date
+from pyswarm.status.convergence import progress
+from pyswarm.validation.constraints import node_matches
 from tests.sim import cluster
 from tests.sim.history import Outcome, play
 
@@ -158,8 +158,8 @@ MUTANTS: dict[str, Bug] = {
         _set(filters, "dynamic_reason", _always("")),
         _set(filters, "resources", _always("")),
     ),
-    "nobody writes down where a slot's volumes are": _set(homes.Homes, "settle", _always([])),
-    "a slot starts where its volumes are not": _set(homes.Homes, "of", _always(())),
+    "nobody writes down where a slot's volumes are": _set(volume_affinity.Homes, "settle", _always([])),
+    "a slot starts where its volumes are not": _set(volume_affinity.Homes, "of", _always(())),
     "tasks stay though their volume is elsewhere": _set(constraints, "_has_volumes", _always(True)),
     "reports go back in time": _set(records, "merged", _newest_word),
     "a deposed leader may write": _set(cluster, "Controller", _Unfenced),
@@ -170,13 +170,13 @@ MUTANTS: dict[str, Bug] = {
     "a command has its own idea of what is up to date": _set(progress, "Matcher", _Pedant),
     "a slot that fits nowhere holds up the update": _set(update, "fits_nowhere", _always(False)),
     "start-first waits for room that the old task has": _set(update, "_make_room", _always(None)),
-    "an update stops what nothing can follow": _set(room.Room, "without", _always("")),
+    "an update stops what nothing can follow": _set(capacity.Room, "without", _always("")),
     "an update that was paused for want of a place stays so": _set(update, "held_up", _always(False)),
     "a successor waits for nodes that are down": _set(slots, "node_lost", _always(False)),
     "a command waits for nodes that are paused": _set(
         progress, "takes_new_tasks", _whatever_its_availability
     ),
-    "a volume waits for the node that it was to move to": _set(moves, "_hopeless", _always("")),
+    "a volume waits for the node that it was to move to": _set(volume_migration, "_hopeless", _always("")),
 }
 """Name of the bug: how it is patched in."""
 

@@ -19,7 +19,7 @@ from click.testing import CliRunner, Result
 from cli.app import App
 from cli.main import run
 from manager.allocator import Allocator, check_network
-from manager.control.guard import Guard
+from manager.control.auth.authorization import Guard
 from manager.control.service import Control, ManagerInfo
 from manager.control.stacks import Builder
 from manager.controller import Controller
@@ -42,7 +42,7 @@ from pyswarm.api import (
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Object, Task, TaskStatus
-from pyswarm.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 
 T = TypeVar("T")

@@ -28,8 +28,8 @@ from pyswarm.objects import (
     TaskState,
     TaskStatus,
 )
-from pyswarm.rpc import Peer
 from pyswarm.specs import ClusterSpec, NodeSpec
+from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryStore
 
 SEAL = b"sealed:"

@@ -12,10 +12,10 @@ from typing import Any
 from aiohttp.test_utils import TestClient, TestServer
 
 from engine_api.app import application
-from engine_api.call import Backend
+from engine_api.http.request import Backend
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Object
 from tests.unit.cli_manager import CliManager
 

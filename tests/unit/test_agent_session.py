@@ -32,7 +32,7 @@ from pyswarm.api import (
 from pyswarm.clock import SystemClock
 from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, NodeDescription, TaskState, TaskStatus, TaskStatusUpdate
-from pyswarm.rpc import SERVER_OPTIONS, TLS, Peer, add_service, channel
+from pyswarm.transport.rpc import SERVER_OPTIONS, TLS, Peer, add_service, channel
 
 
 @dataclass

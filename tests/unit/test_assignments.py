@@ -11,7 +11,7 @@ from manager.allocator import Allocator
 from manager.dispatcher.assignments import Tracker, assignments_for
 from manager.scheduler.scheduler import Scheduler
 from node_agent.tables import Tables
-from pyswarm.labels import PROJECT_LABEL
+from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.objects import (
     Assignments,
     Cluster,

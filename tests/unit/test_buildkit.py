@@ -12,10 +12,10 @@ from engine_api.buildkit import request
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import packed
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
-from pyswarm.dockerfiles import secrets
 from pyswarm.errors import Invalid
-from pyswarm.node_commands import BuildImage
+from pyswarm.images.dockerfiles import secrets
 
 
 def test_options() -> None:

@@ -12,12 +12,12 @@ from manager.keys import trust
 from manager.keys.ca import Authority, CAService, host_of, node_id_of
 from manager.keys.sealer import Sealer, new_key
 from manager.store import Delete, Put
-from pyswarm import pki
 from pyswarm.api import Empty, IssueRequest, RenewRequest
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, ManagerStatus, Node, NodeStatus
-from pyswarm.rpc import Peer
 from pyswarm.specs import ClusterSpec, NodeSpec
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import Peer
 from tests.memory_store import MemoryStore
 
 NOW = 1_700_000_000.0

@@ -18,20 +18,22 @@ from typing import Any
 import click
 import pytest
 
-from cli import contexts, credentials, rows
-from cli.events import line
+from cli import context_store, credentials
+from cli.commands.events import line
+from cli.commands.service import service
 from cli.main import run
-from cli.service import service
-from cli.service_flags import apply
+from cli.output import rows
+from cli.parsing.service_flags import apply
 from engine_api import structs
 from manager.control.images import Images
-from pyswarm import __version__, nodeconfig
+from pyswarm import __version__
 from pyswarm.api import EventMessage, LogMessage, ObjectBox
-from pyswarm.detaching import Keys
 from pyswarm.errors import Conflict, Invalid, NotFound
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host import nodeconfig
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.images.registries import HUB
 from pyswarm.objects import Cluster, Node, NodeState, NodeStatus, Service, Task, TaskState, TaskStatus
-from pyswarm.registries import HUB
+from pyswarm.remote.detach_keys import Keys
 from pyswarm.specs import NodeSpec, ServiceSpec
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
@@ -638,8 +640,8 @@ def test_contexts(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["context", "create", "bad", "--host", "tcp://x:1"]) == 1
     assert (home / "pyswarm" / "contexts" / "far" / "key.pem").stat().st_mode & 0o777 == 0o600
     assert run(["context", "use", "far"]) == 0
-    assert contexts.current() == "far"
-    assert contexts.tls_of("far").key == b"key"
+    assert context_store.current() == "far"
+    assert context_store.tls_of("far").key == b"key"
     capsys.readouterr()
     assert run(["context", "ls", "-q"]) == 0
     assert capsys.readouterr().out == "default\nfar\n"
@@ -647,11 +649,11 @@ def test_contexts(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert "far true tcp://10.0.0.9:2378" in capsys.readouterr().out
     assert run(["context", "rm", "far"]) == 1
     assert run(["context", "rm", "-f", "far"]) == 0
-    assert contexts.current() == "default"
+    assert context_store.current() == "default"
     with pytest.raises(Invalid, match="is invalid"):
-        contexts.load("../x")
+        context_store.load("../x")
     with pytest.raises(Conflict, match="already exists"):
-        contexts.create(contexts.Stored(contexts.Context("default", "tcp://x"), b"", b"", b""))
+        context_store.create(context_store.Stored(context_store.Context("default", "tcp://x"), b"", b"", b""))
 
 
 def test_credentials_in_dockers_file(home: Path) -> None:
@@ -732,7 +734,8 @@ OFFERED = {
 """What the tab key offers after some words."""
 TABS = """
 import contextlib, os, sys
-from cli import completion, main
+from cli import main
+from cli.commands import completion
 
 completion.TIMEOUT = 60
 for words in sys.argv[1:]:

@@ -20,9 +20,9 @@ from cli.compose import run as compose_run
 from cli.compose import state as compose_state
 from cli.compose import wait as compose_wait
 from cli.compose import watch as compose_watch
+from cli.compose.anonymous_volumes import with_names
 from cli.compose.logs import Printer
 from cli.compose.session import Scope
-from cli.compose.unnamed import with_names
 from cli.main import run
 from compose.convert import StackSpecs, convert_stack
 from compose.load import load_project
@@ -647,7 +647,7 @@ async def test_the_end_of_the_grace_period_is_not_slept_through(
         killed.set()
 
     monkeypatch.setattr(compose_wait, "signal_tasks", kill)
-    monkeypatch.setattr("pyswarm.news.LATEST", 3600.0)
+    monkeypatch.setattr("pyswarm.remote.change_notifier.LATEST", 3600.0)
     async with Client.local(swarm.run_dir / "pyswarm.sock") as client, asyncio.timeout(10):
         scope = Scope(client, App(), "shop")
         await scope.refresh()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cli.compose.look import moment
+from cli.compose.ps import moment
 from pyswarm.objects import Task, TaskState, TaskStatus
 
 

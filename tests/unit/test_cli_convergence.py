@@ -10,12 +10,9 @@ from typing import Any
 
 import pytest
 
-from cli.progress import _Lines, bar, block
+from cli.output.progress import _Lines, bar, block
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.clock import SystemClock
-from pyswarm.convergence.progress import Progress, monitor
-from pyswarm.convergence.progress import assess as assess_service
-from pyswarm.convergence.wait import NotConverged, Wait, converged
 from pyswarm.errors import Unavailable
 from pyswarm.objects import (
     JobStatus,
@@ -41,7 +38,10 @@ from pyswarm.specs import (
     TaskSpec,
     UpdateConfig,
 )
-from pyswarm.up_to_date import Known
+from pyswarm.status.convergence.progress import Progress, monitor
+from pyswarm.status.convergence.progress import assess as assess_service
+from pyswarm.status.convergence.wait import NotConverged, Wait, converged
+from pyswarm.status.up_to_date import Known
 
 READY = NodeStatus(state=NodeState.READY)
 NODES = {id: Node(id=id, description=NodeDescription(hostname=id), status=READY) for id in ("n1", "n2")}

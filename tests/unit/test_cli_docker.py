@@ -11,9 +11,9 @@ from typing import Any
 import click
 import pytest
 
-from cli.service import service
-from cli.service_edit import BLANK
-from cli.service_flags import apply
+from cli.commands.service import service
+from cli.commands.service_edit import BLANK
+from cli.parsing.service_flags import apply
 from engine_api import structs
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Service

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pyswarm.convergence.giving_up import FAILS, FITS_NOWHERE, NOT_THERE, STANDSTILL, Patience
-from pyswarm.convergence.progress import Lagging, Progress
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec, UpdateConfig
+from pyswarm.status.convergence.deadline import FAILS, FITS_NOWHERE, NOT_THERE, STANDSTILL, Patience
+from pyswarm.status.convergence.progress import Lagging, Progress
 
 WEB = Service(id="s", spec=ServiceSpec(name="web", update=UpdateConfig(progress_deadline=100.0, monitor=0.0)))
 

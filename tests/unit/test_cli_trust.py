@@ -12,10 +12,10 @@ import pytest
 from manager.control.service import ManagerInfo
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
-from pyswarm import pki
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus
 from pyswarm.specs import ClusterSpec, NodeSpec
+from pyswarm.transport import pki
 from tests.unit import cli_manager
 from tests.unit.cli_manager import NODE, CliManager
 

@@ -8,7 +8,7 @@ import pytest
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster, Grant
-from pyswarm.roles import grants, written
+from pyswarm.validation.roles import grants, written
 from tests.unit.cli_manager import CliManager
 
 

@@ -8,19 +8,20 @@ from typing import Any
 
 import pytest
 
-from cli import archive, values
+from cli.builds import context_archive
+from cli.commands.network import pools
 from cli.lazy import GoCommand
-from cli.network import pools
-from cli.parameters import DURATION
-from cli.service_flags import BYTES
-from cli.table import Layout, aligned, formatted, inspected, row
-from pyswarm import human
+from cli.output.table import Layout, aligned, formatted, inspected, row
+from cli.parsing import values
+from cli.parsing.parameters import DURATION
+from cli.parsing.service_flags import BYTES
 from pyswarm.api import LogMessage
 from pyswarm.client import whole_lines
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.docker.time_parsing import duration, moment
 from pyswarm.errors import Invalid
-from pyswarm.gotemplate import Struct
-from pyswarm.log_lines import Prefix, lines
-from pyswarm.moments import duration, moment
+from pyswarm.logs.lines import Prefix, lines
 from pyswarm.objects import TaskState
 from pyswarm.specs import GenericResource, NetworkAttachmentSpec, PortConfig, Ulimit
 
@@ -282,7 +283,9 @@ def test_dockerignore(tmp_path: Path) -> None:
         path.write_text(name)
     (tmp_path / ".dockerignore").write_text("# comment\n**/*.log\nnode_modules\nDockerfile\n!keep/*.log\n")
     found = {
-        path.relative_to(tmp_path).as_posix() for path in archive.members(tmp_path, "") if path.is_file()
+        path.relative_to(tmp_path).as_posix()
+        for path in context_archive.members(tmp_path, "")
+        if path.is_file()
     }
     assert found == {".dockerignore", "Dockerfile", "a.txt", "src/d.py", "keep/z.log"}
 
@@ -303,7 +306,7 @@ def test_dockerignore(tmp_path: Path) -> None:
     ],
 )
 def test_ignore_patterns(pattern: str, path: str, out: bool) -> None:
-    assert archive.excluded(path, archive.ignored_by([pattern])) is out
+    assert context_archive.excluded(path, context_archive.ignored_by([pattern])) is out
 
 
 def test_pools_of_a_network() -> None:

@@ -14,8 +14,8 @@ from manager import controller as module
 from manager.controller import Controller
 from manager.dispatcher.records import still_down
 from manager.orchestrator import reconcilers
-from manager.orchestrator.copies import backups_due
-from manager.orchestrator.set_back import SETTLED
+from manager.orchestrator.clock_skew import SETTLED
+from manager.orchestrator.volume_replication import backups_due
 from manager.planner import Transaction
 from manager.state import State, View
 from pyswarm.clock import SeededIds

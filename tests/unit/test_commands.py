@@ -14,8 +14,8 @@ import pytest
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.run import Commands
 from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
-from pyswarm.node_commands import BuildImage
 
 
 class Images:

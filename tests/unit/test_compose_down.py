@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.labels import ANONYMOUS, KEPT_OF
+from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Volume
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
 from tests.unit import docker_engine

@@ -34,8 +34,8 @@ from compose.shapes import (
     Size,
 )
 from compose.support import SUPPORT
-from pyswarm.message import own_fields
 from pyswarm.specs import ContainerSpec
+from pyswarm.transport.message import own_fields
 from tests.e2e import test_container_fields
 
 SERVICE = Service.shape

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from compose.short import ShortSyntaxError, parse_device, parse_host, parse_port, parse_volume, shell_words
+from compose.short_syntax import (
+    ShortSyntaxError,
+    parse_device,
+    parse_host,
+    parse_port,
+    parse_volume,
+    shell_words,
+)
 from compose.units import format_duration, number_text, parse_duration, parse_size
 
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from pyswarm import container_filters
-from pyswarm.container_state import described, state
+from pyswarm.docker import container_filters
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import NetworkAttachment, Task, TaskState, TaskStatus
 from pyswarm.specs import ContainerSpec, EndpointSpec, Mount, PortConfig, TaskSpec
+from pyswarm.status.container_state import described, state
 
 DIGEST = "sha256:" + "0" * 64
 SPEC = ContainerSpec(

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from engine_api.containers.refusals import check, warnings
+from engine_api.containers.validation import check, warnings
 from pyswarm.errors import Invalid
 
 MIB = 1 << 20

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.containers import differences, table
+from node_agent.task.containers import differences, table
 from pyswarm.errors import Invalid
 
 OUTPUT = """\

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from manager.control import events as module
-from pyswarm import wire
 from pyswarm.api import (
     CreateRequest,
     DeployRequest,
@@ -31,7 +30,6 @@ from pyswarm.api import (
 )
 from pyswarm.errors import Conflict, Invalid, NotFound, Unavailable
 from pyswarm.objects import Service, Task
-from pyswarm.rpc import Peer
 from pyswarm.specs import (
     STACK_LABEL,
     ClusterSpec,
@@ -46,6 +44,8 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.transport import wire
+from pyswarm.transport.rpc import Peer
 from tests.unit.leader import FACTS, Leader, leading, node, task
 
 ADMIN = Peer("admin")

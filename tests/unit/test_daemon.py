@@ -21,10 +21,11 @@ import pytest
 
 from cli.machine import initializing, leaving
 from cli.machine.initializing import InitOptions, InitResult
-from pyswarm import daemons, nodeconfig, pki
 from pyswarm.errors import Conflict, Fatal, Invalid, NotFound
-from pyswarm.nodeconfig import NodeConfig, Ports, write_private
+from pyswarm.host import daemons, nodeconfig
+from pyswarm.host.nodeconfig import NodeConfig, Ports, write_private
 from pyswarm.specs import ExternalCA
+from pyswarm.transport import pki
 
 
 def config(state: Path, **more: Any) -> NodeConfig:

@@ -14,14 +14,14 @@ from manager.control.sockets import notes_on_sockets
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.scheduler.filters import request_of, static_reason
 from manager.state import State
-from node_agent.docker_relay import DockerRelay
+from node_agent.docker_socket.docker_relay import DockerRelay
 from pyswarm.api import SocketPiece
 from pyswarm.clock import SeededIds
 from pyswarm.concurrency import beside
-from pyswarm.constraints import takes_new_tasks
-from pyswarm.docker_socket import NODE_LABEL
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task
 from pyswarm.specs import ContainerSpec, Mount, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.status.docker_socket import NODE_LABEL
+from pyswarm.validation.constraints import takes_new_tasks
 from tests.unit.leader import Leader, leading, node, task
 
 SOCKET = Mount(type="bind", source="/var/run/docker.sock", target="/var/run/docker.sock", read_only=True)

@@ -8,8 +8,9 @@ from typing import Any
 
 import pytest
 
-from cli.rows import replicas
+from cli.output.rows import replicas
 from engine_api import structs
+from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import (
     Conflict,
     Fatal,
@@ -19,7 +20,6 @@ from pyswarm.errors import (
     PyswarmError,
     Unavailable,
 )
-from pyswarm.moments import parse_rfc3339
 from pyswarm.objects import JobStatus, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import ContainerSpec, Mount, RestartPolicy, ServiceMode, ServiceSpec, TaskSpec
 

@@ -8,8 +8,8 @@ from typing import Any, cast
 
 import pytest
 
-from engine_api import lasting
-from engine_api.event_memory import Memory
+from engine_api import resumable_streams
+from engine_api.events.object_cache import Memory
 from pyswarm.api import EventMessage, LogMessage, LogsRequest, ObjectBox
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
@@ -50,14 +50,14 @@ SYNCED = EventMessage(action="synced")
 
 @pytest.fixture(autouse=True)
 def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lasting, "PAUSE", 0.0)
+    monkeypatch.setattr(resumable_streams, "PAUSE", 0.0)
 
 
 async def test_changes_that_nobody_could_tell_are_told_by_the_next_leader() -> None:
     first = [event("exists", "a"), event("exists", "b"), event("exists", "c"), SYNCED, event("remove", "c")]
     second = [event("exists", "a"), event("exists", "b", "2"), event("exists", "d")]
     leaders = Leaders([[event("exists", "a")], first, second, [*second, SYNCED, event("create", "e")]])
-    told = [(each.action, each.id) async for each in lasting.objects(cast("Client", leaders), [])]
+    told = [(each.action, each.id) async for each in resumable_streams.objects(cast("Client", leaders), [])]
     assert told == [
         *(("exists", id) for id in "abc"),
         ("synced", ""),
@@ -83,11 +83,14 @@ async def test_followed_logs_go_on_with_each_line_once() -> None:
     ]
     leaders = Leaders([before, after])
     wanted = LogsRequest(follow=True, tail=5)
-    told = [each.data async for each in lasting.lines(cast("Client", leaders), wanted)]
+    told = [each.data async for each in resumable_streams.lines(cast("Client", leaders), wanted)]
     assert told == [b"a", b"b", b"x", b"c", b"y"]
     assert leaders.asked[1] == replace(wanted, tail=-1, since=pytest.approx(4.999999, abs=1e-8))
     with pytest.raises(Unavailable):
-        [each async for each in lasting.lines(cast("Client", Leaders([before, after])), LogsRequest())]
+        [
+            each
+            async for each in resumable_streams.lines(cast("Client", Leaders([before, after])), LogsRequest())
+        ]
 
 
 def test_events_of_the_time_without_a_leader_are_told() -> None:

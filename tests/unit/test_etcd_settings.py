@@ -8,7 +8,7 @@ import pytest
 
 from manager.raft import log_settings
 from manager.raft.etcd_config import EtcdConfig, arguments
-from manager.raft.etcd_trouble import MemberRemoved, PeersSilent, diagnose
+from manager.raft.etcd_errors import MemberRemoved, PeersSilent, diagnose
 from manager.raft.versions import check_data, check_group, check_version, parse_version
 from manager.store import Change, Delete, Put
 from manager.store.layout import Keys, in_parts, name_steps, successor

@@ -7,9 +7,6 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm import explaining
-from pyswarm.explaining import Answer, Cluster
-from pyswarm.hindrances import advice
 from pyswarm.objects import (
     Finding,
     NodeState,
@@ -32,7 +29,10 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
-from pyswarm.up_to_date import Known
+from pyswarm.status import diagnosis
+from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.pending_reasons import advice
+from pyswarm.status.up_to_date import Known
 from tests.unit.test_cli_convergence import COMPLETE, FAILED, NODES, RUNNING, service, task
 
 ONE = service(ServiceMode(replicas=1))
@@ -43,7 +43,7 @@ def cluster(tasks: Sequence[Task] = (), of: Service = ONE, **nodes: object) -> C
 
 
 def explained(*tasks: Task, of: Service = ONE) -> Answer:
-    return explaining.service(of, cluster(tasks, of))
+    return diagnosis.service(of, cluster(tasks, of))
 
 
 def test_a_service_that_runs_is_well_and_tells_of_what_it_survived() -> None:
@@ -120,32 +120,32 @@ def test_each_trouble_has_its_way_out(trouble: str, way: str) -> None:
 
 
 def test_nodes() -> None:
-    well = explaining.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
+    well = diagnosis.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
     assert (well.well, well.said) == (True, ("It is well: 1 task on it.",))
     down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0, message="no heartbeat"))
-    found = explaining.node(down, cluster())
+    found = diagnosis.node(down, cluster())
     assert found.said[0] == "It is down, for about a minute: no heartbeat."
     finding = Finding(check="disk", text="the disk is full", remedy="pyswarm system prune", severe=True)
     full = replace(NODES["n1"], description=replace(NODES["n1"].description, findings=(finding,)))
-    found = explaining.node(full, cluster())
+    found = diagnosis.node(full, cluster())
     assert (found.well, found.said[0], found.todo) == (False, "The disk is full.", ("pyswarm system prune",))
 
 
 def test_tasks() -> None:
-    found = explaining.task(task(1, COMPLETE, node="n1", timestamp=100.0), cluster())
+    found = diagnosis.task(task(1, COMPLETE, node="n1", timestamp=100.0), cluster())
     assert (found.well, found.said) == (True, ("It is complete on n1, for about a minute.",))
     lost = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0))
-    found = explaining.task(task(1, RUNNING, node="n1"), cluster(n1=lost))
+    found = diagnosis.task(task(1, RUNNING, node="n1"), cluster(n1=lost))
     assert (found.well, found.todo) == (False, ("pyswarm why n1",))
 
 
 def test_a_stack_tells_of_what_is_not_well_alone() -> None:
     one = replace(ONE, spec=replace(ONE.spec, labels={STACK_LABEL: "shop"}))
-    (found,) = explaining.stack("shop", cluster([task(1, RUNNING, running_since=1.0)], one))
+    (found,) = diagnosis.stack("shop", cluster([task(1, RUNNING, running_since=1.0)], one))
     assert (found.about, found.well) == ("shop", True)
-    (found,) = explaining.stack("shop", cluster([], one))
+    (found,) = diagnosis.stack("shop", cluster([], one))
     assert (found.about, found.well) == ("web", False)
-    assert [each.about for each in explaining.everything(cluster([], one))] == ["web"]
+    assert [each.about for each in diagnosis.everything(cluster([], one))] == ["web"]
 
 
 def test_a_volume_on_a_dead_node_is_not_to_be_moved() -> None:
@@ -158,7 +158,7 @@ def test_a_volume_on_a_dead_node_is_not_to_be_moved() -> None:
 def test_a_failed_backup_is_not_well() -> None:
     good = Volume(id="v", spec=VolumeSpec(name="data", backup=BackupSpec(to="/b", secret="s")))
     volumes = [good, replace(good, backups=VolumeBackups(trouble="full"))]
-    (found,) = explaining.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
+    (found,) = diagnosis.everything(replace(cluster([task(1, RUNNING)]), volumes=volumes))
     assert not found.well and "failed: full" in found.said[0]
 
 
@@ -169,17 +169,17 @@ def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -
     data = Volume(id="v", spec=spec, node_id="n1", copies=(VolumeCopy(node_id="n2", at=115.0),))
     down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=130.0))
     tasks = [task(1, RUNNING, TaskState.SHUTDOWN, age=50, node="n1"), task(1, TaskState.PENDING)]
-    assert explaining.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
+    assert diagnosis.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
         "0 of 1 running, for 30 seconds.",
         "The volume data has a copy of 45 seconds ago, which takes over in 20 seconds.",
     )
     held = [tasks[0], task(1, TaskState.PENDING, err="no suitable node"), task(1, FAILED, age=90, err="boom")]
-    found = explaining.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
+    found = diagnosis.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
     assert (found.summary, len(found.said)) == (" ".join(found.said[:3]), 4) and "The volume" in found.said[2]
     saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
-    assert "volume restore --node NODE data" in explaining.service(db, saved).todo[-1]
+    assert "volume restore --node NODE data" in diagnosis.service(db, saved).todo[-1]
     after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
-    assert "went on from a copy of 1970-01-01 00:01:55" in explaining.service(db, after).said[-1]
+    assert "went on from a copy of 1970-01-01 00:01:55" in diagnosis.service(db, after).said[-1]
 
 
 def test_tries_are_counted_beyond_the_history() -> None:
@@ -196,4 +196,4 @@ def test_what_was_to_run_once_has_completed() -> None:
 
 def test_one_of_two_nodes_with_a_name_is_called_by_its_id() -> None:
     former = replace(NODES["n1"], id="former", status=NodeStatus(state=NodeState.DOWN))
-    assert "node rm --force former" in explaining.node(former, cluster(former=former)).todo[0]
+    assert "node rm --force former" in diagnosis.node(former, cluster(former=former)).todo[0]

@@ -12,12 +12,12 @@ import pytest
 from manager.keys.ca import Authority
 from manager.keys.external_ca import Cfssl, parse
 from manager.keys.sealer import Sealer, new_key
-from pyswarm import pki
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Cluster, Node, NodeStatus
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
+from pyswarm.transport import pki
 from tests.cfssl_server import CfsslServer, failure, success
 
 MANAGER = Node(id="m1", spec=NodeSpec(role="manager"), status=NodeStatus(addr="10.0.0.1:2377"))

@@ -12,8 +12,8 @@ import pytest
 
 from cli.machine import fetching
 from cli.machine.packages import chosen, version_of
-from node_agent.program import packing
-from node_agent.program.packing import Installed
+from node_agent.self_update import packing
+from node_agent.self_update.packing import Installed
 from pyswarm.errors import Invalid, NotFound
 
 GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "commit_id": "c"}}

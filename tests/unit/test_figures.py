@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from manager.dispatcher.figures import HOUR, MINUTE, Figures
+from manager.dispatcher.usage_history import HOUR, MINUTE, Figures
 from pyswarm.objects import ContainerStats, Task
 
 

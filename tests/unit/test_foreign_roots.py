@@ -14,11 +14,11 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
-from pyswarm import pki
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.specs import ClusterSpec
+from pyswarm.transport import pki
 
 DAY = 86_400.0
 KEY = ec.generate_private_key(ec.SECP256R1())

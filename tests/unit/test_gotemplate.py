@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pyswarm.gotemplate import (
+from pyswarm.docker.gotemplate import (
     Duration,
     Row,
     Struct,

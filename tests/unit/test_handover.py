@@ -15,10 +15,11 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from engine_api import handover, raw_body
-from node_agent.archive_streams import handed_over
+from engine_api.containers import archive_socket
+from engine_api.http import raw_body
+from node_agent.archive.streams import handed_over
+from pyswarm.api.node_commands import ReadFiles, WriteFiles
 from pyswarm.errors import Invalid, NotFound
-from pyswarm.node_commands import ReadFiles, WriteFiles
 
 MUCH = bytes(range(256)) * 3_000
 Agent = Callable[[Path], Awaitable[None]]
@@ -35,7 +36,7 @@ async def served(
         await agent(directory / asked.socket)
         return {}
 
-    monkeypatch.setattr(handover.nodes, "ask", ask)
+    monkeypatch.setattr(archive_socket.node_client, "ask", ask)
 
     async def answer(request: web.Request) -> web.StreamResponse:
         call: Any = SimpleNamespace(
@@ -44,10 +45,12 @@ async def served(
         response = web.StreamResponse()
         try:
             if request.method == "PUT":
-                came = await handover.write(call, WriteFiles(task="t", path="/"))
+                came = await archive_socket.write(call, WriteFiles(task="t", path="/"))
                 return web.Response(status=200 if came else 404)
             return (
-                response if await handover.read(call, response, ReadFiles(task="t", path="/")) else _missing()
+                response
+                if await archive_socket.read(call, response, ReadFiles(task="t", path="/"))
+                else _missing()
             )
         except Invalid as error:
             return web.Response(status=400, text=str(error))
@@ -145,12 +148,12 @@ async def uploading(directory: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGe
     async def answer(request: web.Request) -> web.Response:
         backend = SimpleNamespace(config=SimpleNamespace(run=directory))
         if request.method == "PUT":
-            await handover.write(
+            await archive_socket.write(
                 SimpleNamespace(request=request, client=None, backend=backend), WriteFiles(path="/")
             )
         return web.Response()
 
-    monkeypatch.setattr(handover.nodes, "ask", ask)
+    monkeypatch.setattr(archive_socket.node_client, "ask", ask)
     monkeypatch.setattr(raw_body, "lent", lending)
     app = web.Application()
     app.router.add_route("*", "/", answer)

@@ -22,14 +22,14 @@ from manager.orchestrator.rotation import settled
 from manager.store import Put
 from node_agent import identity as module
 from node_agent.identity import Identity, keep_known, wanted_role, with_trust
-from pyswarm import pki
 from pyswarm.api import IssueResponse, RenewRequest, RotateCARequest
 from pyswarm.clock import SystemClock
 from pyswarm.errors import PermissionDenied, Unavailable
-from pyswarm.nodeconfig import NodeConfig, write_private
+from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.objects import ManagerStatus, Node, NodeDescription
-from pyswarm.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_service, channel, identify_tls
 from pyswarm.specs import ClusterSpec, NodeSpec
+from pyswarm.transport import pki
+from pyswarm.transport.rpc import FOR_KEY, FORWARDED_KEY, TLS, Peer, Stub, add_service, channel, identify_tls
 from tests.memory_store import MemoryStore
 
 DAY = 86_400.0

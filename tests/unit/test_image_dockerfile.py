@@ -8,8 +8,8 @@ import shlex
 import pytest
 
 from node_agent.images.dockerfile import CONTEXT, Contents, Settings, ignore_file, written
-from pyswarm.dockerfiles import ignored
 from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import ignored
 
 
 def one(text: str, **arguments: str) -> str:

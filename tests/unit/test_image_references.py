@@ -17,10 +17,10 @@ from node_agent.images.auth import (
 from node_agent.images.build import build_flags
 from node_agent.images.pull import max_age
 from node_agent.images.store import ImageStore, to_image_config
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Conflict, Fatal, Invalid
-from pyswarm.node_commands import BuildImage
-from pyswarm.references import Reference, familiar, insecure, parse
-from pyswarm.registries import header
+from pyswarm.images.references import Reference, familiar, insecure, parse
+from pyswarm.images.registries import header
 
 DIGEST = "sha256:" + "ab" * 32
 

@@ -16,7 +16,7 @@ import pytest
 from node_agent.images.auth import Credentials
 from node_agent.images.registry import Registry
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
-from pyswarm.references import Reference, parse
+from pyswarm.images.references import Reference, parse
 
 DIGEST = "sha256:" + "cd" * 32
 ALICE = Credentials("alice", "wonderland")

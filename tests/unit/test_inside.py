@@ -13,9 +13,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from node_agent import inside
-from node_agent.files import Files
-from node_agent.reach import Target
+from node_agent.archive import archive_helper
+from node_agent.archive.container_rootfs import Target
+from node_agent.archive.files import Files
 from pyswarm.errors import Invalid, NotFound
 
 
@@ -30,14 +30,14 @@ from pyswarm.errors import Invalid, NotFound
     ],
 )
 def test_modes_are_go_s(mode: int, found: int) -> None:
-    assert inside.go_mode(mode) == found
+    assert archive_helper.go_mode(mode) == found
 
 
 @pytest.mark.parametrize(
     ("path", "name"), [("/etc/hosts", "hosts"), ("/etc/", "etc"), ("/etc/.", "."), ("/", "/")]
 )
 def test_what_an_archive_calls_it(path: str, name: str) -> None:
-    assert inside.base_name(path) == name
+    assert archive_helper.base_name(path) == name
 
 
 def test_a_directory_out_and_in_again(tmp_path: Path) -> None:
@@ -47,11 +47,11 @@ def test_a_directory_out_and_in_again(tmp_path: Path) -> None:
     (source / "sub" / "file").write_text("text")
     (source / "link").symlink_to("sub/file")
     archive = io.BytesIO()
-    inside.read(str(source), archive)
+    archive_helper.read(str(source), archive)
     archive.seek(0)
-    inside.write(str(target), archive, keep=True)
+    archive_helper.write(str(target), archive, keep=True)
     assert (target / "source" / "link").read_text() == "text"
-    assert inside.describe(str(target / "source" / "link"))["linkTarget"] == str(
+    assert archive_helper.describe(str(target / "source" / "link"))["linkTarget"] == str(
         target / "source" / "sub" / "file"
     )
 
@@ -63,16 +63,16 @@ def test_files_go_nowhere_but_below_the_directory(tmp_path: Path) -> None:
     archive.seek(0)
     (tmp_path / "in").mkdir()
     with pytest.raises(tarfile.TarError):
-        inside.write(str(tmp_path / "in"), archive, keep=True)
+        archive_helper.write(str(tmp_path / "in"), archive, keep=True)
     assert not (tmp_path / "out").exists()
     with pytest.raises(FileNotFoundError):
-        inside.write(str(tmp_path / "nope"), archive, keep=True)
-    with pytest.raises(inside.Refused, match="extraction point is not a directory"):
-        inside.write(__file__, archive, keep=True)
+        archive_helper.write(str(tmp_path / "nope"), archive, keep=True)
+    with pytest.raises(archive_helper.Refused, match="extraction point is not a directory"):
+        archive_helper.write(__file__, archive, keep=True)
 
 
 def test_this_process_is_among_the_processes() -> None:
-    rows = {row[1]: row for row in inside.processes()}
+    rows = {row[1]: row for row in archive_helper.processes()}
     mine = rows[str(os.getpid())]
     assert mine[0] == str(os.getuid()) and mine[2] == str(os.getppid()) and "python" in mine[7]
 
@@ -85,7 +85,7 @@ def test_a_copied_file_keeps_its_mode(tmp_path: Path, mode: int) -> None:
         member.mode, member.uid, member.gid = mode, os.getuid(), os.getgid()
         tar.addfile(member)
     archive.seek(0)
-    inside.write(str(tmp_path), archive, keep=True)
+    archive_helper.write(str(tmp_path), archive, keep=True)
     assert (tmp_path / "file").stat().st_mode & 0o7777 == mode
 
 
@@ -99,7 +99,7 @@ def _empty_file(name: str) -> io.BytesIO:
 def test_a_file_takes_the_place_of_a_link_and_leaves_what_that_means(tmp_path: Path, link) -> None:
     (tmp_path / "busybox").write_text("all programs")
     link(tmp_path / "busybox", tmp_path / "ls")
-    inside.write(str(tmp_path), _empty_file("ls"), keep=True)
+    archive_helper.write(str(tmp_path), _empty_file("ls"), keep=True)
     assert [(tmp_path / name).read_text() for name in ("busybox", "ls")] == ["all programs", ""]
 
 
@@ -109,7 +109,7 @@ def test_nothing_outside_of_the_directory_makes_way(tmp_path: Path, name: str) -
     (tmp_path / "in").mkdir()
     (tmp_path / "in" / "up").symlink_to(tmp_path)
     with pytest.raises(tarfile.TarError):
-        inside.write(str(tmp_path / "in"), _empty_file(name), keep=True)
+        archive_helper.write(str(tmp_path / "in"), _empty_file(name), keep=True)
     assert (tmp_path / "out").read_text() == "stays"
 
 
@@ -118,9 +118,9 @@ def test_a_file_and_a_directory_change_places_only_when_that_is_allowed(tmp_path
     old, member = tmp_path / "a", tarfile.TarInfo("a")
     member.type = kind
     (old.touch if member.isdir() else old.mkdir)()
-    with pytest.raises(inside.Refused, match="cannot overwrite"):
-        inside.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True)
-    inside.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True, any_kind=True)
+    with pytest.raises(archive_helper.Refused, match="cannot overwrite"):
+        archive_helper.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True)
+    archive_helper.write(str(tmp_path), io.BytesIO(member.tobuf() + bytes(1024)), keep=True, any_kind=True)
     assert old.is_dir() == member.isdir()
 
 
@@ -128,7 +128,7 @@ def test_a_file_and_a_directory_change_places_only_when_that_is_allowed(tmp_path
 def test_no_file_takes_the_place_of_the_directory_that_it_goes_to(tmp_path: Path, name: str) -> None:
     (tmp_path / "in" / "sub").mkdir(parents=True)
     with pytest.raises((OSError, tarfile.TarError)):
-        inside.write(str(tmp_path / "in"), _empty_file(name), keep=True, any_kind=True)
+        archive_helper.write(str(tmp_path / "in"), _empty_file(name), keep=True, any_kind=True)
     assert (tmp_path / "in" / "sub").is_dir()
 
 
@@ -145,14 +145,14 @@ def _archive(mode: str, sizes: list[int]) -> bytes:
 @pytest.mark.parametrize("mode", ["w", "w:gz", "w:bz2", "w:xz"])
 def test_files_of_any_length_come_whole(tmp_path: Path, mode: str) -> None:
     sizes = [0, 1, 511, 512, 513, 300_000]
-    inside.write(str(tmp_path), io.BytesIO(_archive(mode, sizes)), keep=True)
+    archive_helper.write(str(tmp_path), io.BytesIO(_archive(mode, sizes)), keep=True)
     found = {int(each.name.partition("-")[0]): each.read_bytes() for each in tmp_path.iterdir()}
     assert found == {size: random.Random(size).randbytes(size) for size in sizes}
 
 
 def test_an_archive_that_breaks_off_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(tarfile.ReadError):
-        inside.write(str(tmp_path), io.BytesIO(_archive("w", [300_000])[:200_000]), keep=True)
+        archive_helper.write(str(tmp_path), io.BytesIO(_archive("w", [300_000])[:200_000]), keep=True)
 
 
 async def test_a_running_container_s_links_lead_nowhere_but_into_it(tmp_path: Path) -> None:

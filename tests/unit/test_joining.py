@@ -10,11 +10,11 @@ import pytest
 
 from cli.machine import joining
 from cli.machine.joining import JoinOptions
-from pyswarm import pki
 from pyswarm.api import Empty, IssueRequest, IssueResponse, RenewRequest, RootCAResponse
 from pyswarm.errors import PermissionDenied, Unavailable
-from pyswarm.pki import Subject
-from pyswarm.rpc import JOIN_OPTIONS, Peer, add_service, identify_tls
+from pyswarm.transport import pki
+from pyswarm.transport.pki import Subject
+from pyswarm.transport.rpc import JOIN_OPTIONS, Peer, add_service, identify_tls
 
 ROOT = pki.create_root(time.time())
 

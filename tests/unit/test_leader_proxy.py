@@ -35,7 +35,7 @@ from pyswarm.api import (
 )
 from pyswarm.errors import NotFound, Unavailable
 from pyswarm.objects import Node, Task
-from pyswarm.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
 from tests.unit.leader import FACTS
 
 ADMIN = Peer("admin")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyswarm.errors import Unavailable
-from pyswarm.leader_search import LeaderSearch, turn_to
+from pyswarm.transport.leader_search import LeaderSearch, turn_to
 
 
 @pytest.mark.parametrize(

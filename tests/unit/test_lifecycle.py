@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from node_agent.lifecycle import (
+from node_agent.interfaces import Exit
+from node_agent.task.lifecycle import (
     Container,
     HealthPolicy,
     Step,
@@ -22,7 +23,6 @@ from node_agent.lifecycle import (
     unhealthy_error,
     waiting_message,
 )
-from node_agent.ports import Exit
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task, TaskState, TaskStatus
 from pyswarm.specs import Healthcheck

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm.limits import INOTIFY_INSTANCES, lacking, raise_inotify_limit
+from pyswarm.host.limits import INOTIFY_INSTANCES, lacking, raise_inotify_limit
 
 
 @pytest.mark.parametrize(

@@ -12,13 +12,13 @@ from typing import Any
 import pytest
 
 from cli.app import App
-from pyswarm import nodes
 from pyswarm.api import ListResponse
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
-from pyswarm.local_calls import LARGEST_REQUEST, LocalStub, NotUnderstood
 from pyswarm.objects import Config, Meta, Service
+from pyswarm.remote import node_client
 from pyswarm.specs import ConfigSpec, ServiceSpec
+from pyswarm.transport.sync_grpc import LARGEST_REQUEST, LocalStub, NotUnderstood
 from tests.unit.cli_manager import CliManager
 
 MANY = [
@@ -68,9 +68,9 @@ def test_errors_keep_their_class_and_their_words(manager: CliManager) -> None:
 
 def test_a_node_is_asked(manager: CliManager) -> None:
     manager.played.answers["system.df"] = {"images": {"total": 7}}
-    assert both(manager, lambda client: nodes.ask(client, "system.df", {})) == {"images": {"total": 7}}
+    assert both(manager, lambda client: node_client.ask(client, "system.df", {})) == {"images": {"total": 7}}
     manager.played.answers["system.df"] = Conflict("not now")
-    assert both(manager, lambda client: nodes.ask(client, "system.df", {})) == (Conflict, "not now")
+    assert both(manager, lambda client: node_client.ask(client, "system.df", {})) == (Conflict, "not now")
 
 
 def test_a_request_that_is_too_large_goes_through_grpc(manager: CliManager) -> None:

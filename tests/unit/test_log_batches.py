@@ -5,11 +5,11 @@ from __future__ import annotations
 import random
 from collections.abc import AsyncGenerator, Sequence
 
-from engine_api.frames import framed
-from engine_api.logs import Lines
+from engine_api.http.frames import framed
+from engine_api.routes.logs import Lines
 from pyswarm.api import LogMessage
 from pyswarm.client import whole_lines
-from pyswarm.log_batches import batch, merged, unpacked
+from pyswarm.logs.batches import batch, merged, unpacked
 
 SECOND = 1_767_323_045
 """2026-01-02T03:04:05Z"""

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.log_forwarding import Forwarder, origin
-from node_agent.log_sinks import fluentd_message, gelf_chunks, gelf_message, journal_message, syslog_message
-from node_agent.logs import Logs
-from node_agent.ports import LogLine, Paths
-from pyswarm.log_drivers import problem
+from node_agent.interfaces import LogLine, Paths
+from node_agent.logs.forwarding import Forwarder, origin
+from node_agent.logs.log_files import Logs
+from node_agent.logs.sinks import fluentd_message, gelf_chunks, gelf_message, journal_message, syslog_message
 from pyswarm.objects import Node, NodeDescription, Task
 from pyswarm.specs import ContainerSpec, Driver, TaskSpec
+from pyswarm.validation.log_drivers import problem
 
 NODE = Node(id="n", description=NodeDescription(hostname="host1"))
 LINE = LogLine(task_id="t1", nanos=1_700_000_000_123_456_789, stream="stderr", data="grüße\n".encode())

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.log_position import Position
+from pyswarm.logs.position import Position
 
 LOG = [
     LogMessage(task_id="t", nanos=18 * 10**17 + at * 10**6, data=b"%d" % i)

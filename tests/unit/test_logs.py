@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from node_agent import logs
-from node_agent.logs import Limits, Logs, Parser
-from node_agent.ports import LogLine, Paths, Wanted
+from node_agent.interfaces import LogLine, Paths, Wanted
+from node_agent.logs import log_files
+from node_agent.logs.log_files import Limits, Logs, Parser
 from pyswarm.errors import Invalid
 from pyswarm.specs import Driver
 
@@ -151,7 +151,7 @@ async def test_tail_over_many_blocks(paths: Paths, monkeypatch: pytest.MonkeyPat
     write(paths, "log.1", *numbered(0, 50))
     write(paths, "log", *numbered(50, 100))
     for size in (7, 64, 300):
-        monkeypatch.setattr(logs, "_CHUNK", size)
+        monkeypatch.setattr(log_files, "_CHUNK", size)
         for count in (1, 49, 50, 51, 100):
             assert await read(paths, tail=count) == [f"{n}\n" for n in range(100 - count, 100)]
 
@@ -176,14 +176,14 @@ async def test_following_an_ended_task_ends(paths: Paths) -> None:
     ],
 )
 def test_limits(options: dict[str, str], expected: Limits) -> None:
-    assert logs.limits(Driver(name="json-file", options=options)) == expected
-    assert logs.limits(None) == Limits()
+    assert log_files.limits(Driver(name="json-file", options=options)) == expected
+    assert log_files.limits(None) == Limits()
 
 
 @pytest.mark.parametrize("options", [{"max-size": "ten"}, {"max-file": "0"}, {"max-file": "x"}])
 def test_bad_limits(options: dict[str, str]) -> None:
     with pytest.raises(Invalid, match=r"logging\.options"):
-        logs.limits(Driver(options=options))
+        log_files.limits(Driver(options=options))
 
 
 def test_no_rotation_without_a_monitor(paths: Paths) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pyswarm.errors import Invalid
-from pyswarm.mount_options import tmpfs, without_passwords
 from pyswarm.specs import Mount
+from pyswarm.validation.mount_options import tmpfs, without_passwords
 
 
 @pytest.mark.parametrize(

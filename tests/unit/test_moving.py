@@ -6,17 +6,17 @@ from dataclasses import replace
 
 import pytest
 
-from node_agent import moving
-from pyswarm.nodeconfig import NodeConfig
+from node_agent import address_change
+from pyswarm.host.nodeconfig import NodeConfig
 
 WORKER = NodeConfig(node_id="n", cluster_id="c", managers=("127.0.0.1:2378",))
 GONE = "192.0.2.77"
 
 
 def test_what_is_here() -> None:
-    assert moving.is_here("127.0.0.1") and not moving.is_here(GONE)
-    assert moving.towards(["nobody:2378", "127.0.0.1:2378"]) == "127.0.0.1"
-    assert moving.towards([]) == ""
+    assert address_change.is_here("127.0.0.1") and not address_change.is_here(GONE)
+    assert address_change.towards(["nobody:2378", "127.0.0.1:2378"]) == "127.0.0.1"
+    assert address_change.towards([]) == ""
 
 
 @pytest.mark.parametrize(
@@ -47,17 +47,17 @@ def test_what_is_here() -> None:
 def test_who_takes_another(
     changes: dict[str, str], found: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(moving, "towards", lambda managers: "10.0.0.7")
+    monkeypatch.setattr(address_change, "towards", lambda managers: "10.0.0.7")
     monkeypatch.setattr(
-        moving, "_answers", lambda place, address: (place, address) == ("10.0.0.2:2378", "10.0.0.7")
+        address_change, "_answers", lambda place, address: (place, address) == ("10.0.0.2:2378", "10.0.0.7")
     )
-    assert moving.other_addresses(replace(WORKER, **changes)) == found
+    assert address_change.other_addresses(replace(WORKER, **changes)) == found
 
 
 def test_a_machine_without_a_way_waits(monkeypatch: pytest.MonkeyPatch) -> None:
     for way in ("", "127.0.0.1"):
-        monkeypatch.setattr(moving, "towards", lambda managers, way=way: way)
-        assert moving.other_addresses(replace(WORKER, data_path_addr=GONE)) == {}
+        monkeypatch.setattr(address_change, "towards", lambda managers, way=way: way)
+        assert address_change.other_addresses(replace(WORKER, data_path_addr=GONE)) == {}
 
 
 @pytest.mark.parametrize(
@@ -72,9 +72,9 @@ def test_a_machine_without_a_way_waits(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_manager_takes_no_address_at_which_it_may_not_be_found(
     others: tuple[str, ...], answering: bool, own: set[str], moves: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(moving, "towards", lambda managers: "10.0.0.7")
-    monkeypatch.setattr(moving, "_answers", lambda place, address: answering)
-    monkeypatch.setattr(moving, "own_addresses", lambda config: own)
+    monkeypatch.setattr(address_change, "towards", lambda managers: "10.0.0.7")
+    monkeypatch.setattr(address_change, "_answers", lambda place, address: answering)
+    monkeypatch.setattr(address_change, "own_addresses", lambda config: own)
     managers = (f"{GONE}:2378", *others)
     manager = replace(WORKER, role="manager", advertise_addr=GONE, data_path_addr=GONE, managers=managers)
-    assert bool(moving.other_addresses(manager)) is moves
+    assert bool(address_change.other_addresses(manager)) is moves

@@ -2,16 +2,16 @@
 
 import asyncio
 
-from pyswarm import news
 from pyswarm.client import Client
 from pyswarm.concurrency import beside, until_first
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.remote import change_notifier
 from pyswarm.specs import VolumeSpec
 from tests.unit.cli_manager import CliManager
 
 
 async def test_a_change_wakes_also_when_it_came_between_two_waits(tmp_path, monkeypatch):
-    monkeypatch.setattr(news, "LATEST", 3600.0)
+    monkeypatch.setattr(change_notifier, "LATEST", 3600.0)
     socket, ours = NodeConfig(node_id="n", cluster_id="c", run_dir=str(tmp_path)).socket, ("label", "of=us")
     with CliManager(tmp_path):
         async with asyncio.timeout(20), Client.local(socket) as client:

@@ -18,10 +18,10 @@ from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.volumes import VolumeCommands
-from pyswarm import node_commands
+from pyswarm.api import node_commands
+from pyswarm.api.node_commands import NodeRequest, read
 from pyswarm.errors import Invalid
-from pyswarm.message import own_fields
-from pyswarm.node_commands import NodeRequest, read
+from pyswarm.transport.message import own_fields
 
 REQUESTS = sorted(
     (

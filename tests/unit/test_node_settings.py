@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from cli.node_settings import changes
-from node_agent.settings import Settings, _checked
-from pyswarm import nodeconfig
+from cli.commands.node_settings import changes
+from node_agent.commands.settings import Settings, _checked
 from pyswarm.errors import Invalid
+from pyswarm.host import nodeconfig
 from tests.unit.test_daemon import config
 
 PRESENT = {
@@ -79,7 +79,7 @@ async def test_whoever_reads_a_setting_begins_anew(
     change: dict[str, Any], manager: bool, agent: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     restarted = asyncio.get_running_loop().create_future()
-    monkeypatch.setattr("node_agent.settings._PAUSE", 0)
+    monkeypatch.setattr("node_agent.commands.settings._PAUSE", 0)
     monkeypatch.setattr(Settings, "_restart", lambda self, *who: restarted.set_result(who))
     nodeconfig.save(config(tmp_path))
     await Settings(config(tmp_path), lambda **changes: None).change(change)

@@ -9,15 +9,13 @@ from typing import Any
 
 import pytest
 
-from node_agent.ports import BindMount, ImageConfig, Launch
+from node_agent.interfaces import BindMount, ImageConfig, Launch
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec import config as oci_config
 from node_agent.runtime.oci_spec import context, process
 from node_agent.runtime.oci_spec.context import DeviceNode, Host
-from pyswarm import capabilities
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
-from pyswarm.signals import signal_number
 from pyswarm.specs import (
     BlkioDevice,
     ContainerSpec,
@@ -27,6 +25,8 @@ from pyswarm.specs import (
     TaskSpec,
     Ulimit,
 )
+from pyswarm.validation import capabilities
+from pyswarm.validation.signals import signal_number
 
 V1 = CgroupLayout(
     version="v1",

@@ -8,8 +8,8 @@ import socket
 
 import pytest
 
-from node_agent import opening
-from node_agent.opening import ReadinessProbe
+from node_agent.task import readiness as opening
+from node_agent.task.readiness import ReadinessProbe
 from pyswarm.objects import NetworkAttachment, Task
 from pyswarm.specs import EndpointSpec, PortConfig
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.orchestrator.configs import VersionCollector
+from manager.orchestrator.config_gc import VersionCollector
 from manager.state import State
 from pyswarm.clock import SeededIds
 from pyswarm.objects import Config, Meta, Node, Object, Service, Task, TaskState, TaskStatus, kind_of
@@ -26,8 +26,8 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
 )
-from pyswarm.tasks import ended_at, ran_for, running_since
-from pyswarm.up_to_date import Matcher
+from pyswarm.status.tasks import ended_at, ran_for, running_since
+from pyswarm.status.up_to_date import Matcher
 
 BASE = ServiceSpec(
     name="web",

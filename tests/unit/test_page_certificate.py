@@ -7,12 +7,13 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control.page import with_page_key
-from manager.control.shown import blanked
-from pyswarm import pki, validate
+from manager.control.auth.redaction import blanked
+from manager.control.ui_certificate import with_page_key
 from pyswarm.errors import Invalid
 from pyswarm.objects import Cluster
 from pyswarm.specs import ClusterSpec
+from pyswarm.transport import pki
+from pyswarm.validation import validate
 
 PAIR = pki.create_root(time.time())
 

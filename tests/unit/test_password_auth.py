@@ -11,13 +11,13 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from manager.control import passwords
+from manager.control.auth import passwords
 from pyswarm.api import SaveUserRequest
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.objects import Cluster, Grant, Service
-from pyswarm.roles import grants
 from pyswarm.specs import STACK_LABEL, ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.validation.roles import grants
 from tests.unit.cli_manager import CliManager
 from web.app import application
 from web.auth import highest

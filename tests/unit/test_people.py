@@ -12,11 +12,10 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from manager.control import passwords, people, powers, verbs
-from manager.control.access import NEEDS, RANK, Access, access_of
-from manager.control.attempts import Attempts
-from manager.control.guard import Guard
-from pyswarm import node_commands, wire
+from manager.control.auth import command_permissions, passwords, privileges, users
+from manager.control.auth.authorization import Guard
+from manager.control.auth.login_rate_limit import Attempts
+from manager.control.auth.rbac import NEEDS, RANK, Access, access_of
 from pyswarm.api import (
     METHODS,
     CreateRequest,
@@ -40,11 +39,11 @@ from pyswarm.api import (
     SpecBox,
     StatsRequest,
     UpdateRequest,
+    node_commands,
 )
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, PyswarmError
 from pyswarm.objects import ContainerStats, Grant, ManagerStatus, TaskState, TaskStatus
-from pyswarm.rpc import Peer, snake
 from pyswarm.specs import (
     STACK_LABEL,
     BackupSpec,
@@ -67,6 +66,8 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.transport import wire
+from pyswarm.transport.rpc import Peer, snake
 from tests.unit.leader import Leader, leading, node, task
 
 ROOT = Peer("admin", by="root")
@@ -159,13 +160,15 @@ def test_every_method_says_which_role_it_needs():
 def test_commands_to_nodes_are_for_administrators_unless_there_is_a_rule():
     classes = [cls for _, cls in inspect.getmembers(node_commands, inspect.isclass)]
     known = {cls.verb for cls in classes if "verb" in vars(cls) and isinstance(cls.verb, str)}
-    assert set(verbs.RULES) <= known
+    assert set(command_permissions.RULES) <= known
     operator = Access(name="bob", grants=(Grant(role="operator"),))
-    for verb in known - set(verbs.RULES):
+    for verb in known - set(command_permissions.RULES):
         with pytest.raises(PermissionDenied, match="needs the role admin"):
-            verbs.judge(operator, None, NodeCommand(verb=verb))
+            command_permissions.judge(operator, None, NodeCommand(verb=verb))
     makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
-    assert not makers & set(verbs.RULES), "who makes images is root on a node, or names them for others"
+    assert not makers & set(command_permissions.RULES), (
+        "who makes images is root on a node, or names them for others"
+    )
 
 
 async def test_each_role_calls_what_the_table_allows_and_nothing_else():
@@ -301,11 +304,11 @@ async def test_an_operator_does_not_take_the_ports_of_the_nodes(port):
 
 def test_every_field_of_a_container_is_known_to_be_harmless_or_looked_at():
     fields = {field.name for field in dataclasses.fields(ContainerSpec)}
-    assert fields >= powers.HARMLESS
+    assert fields >= privileges.HARMLESS
     plain = TaskSpec(container=ContainerSpec(image="web"))
-    assert powers.of_task(plain) == []
+    assert privileges.of_task(plain) == []
     newer = replace(plain, container=replace(plain.container, unknown=b"\x01"))
-    assert powers.of_task(newer) == ["unknown"], "a field of a newer version counts as power"
+    assert privileges.of_task(newer) == ["unknown"], "a field of a newer version counts as power"
 
 
 @pytest.mark.parametrize(
@@ -436,9 +439,11 @@ async def test_of_a_nodes_volumes_people_are_told_of_theirs():
 
         async def told(access):
             command = NodeCommand(verb="volume.ls")
-            await c.leader.controller.read(lambda view: verbs.judge(access(view), view, command))
+            await c.leader.controller.read(
+                lambda view: command_permissions.judge(access(view), view, command)
+            )
             found = await c.leader.controller.read(
-                lambda view: verbs.shown(access(view), view, command.verb, reply)
+                lambda view: command_permissions.shown(access(view), view, command.verb, reply)
             )
             return [row["Name"] for row in json.loads(found.text)]
 
@@ -546,12 +551,12 @@ async def test_nothing_that_is_secret_is_shown_to_anybody():
 
 async def test_passwords_cannot_be_tried_out(monkeypatch):
     monkeypatch.setattr(
-        people.passwords, "fits", lambda password, stored: password == "right" and bool(stored)
+        users.passwords, "fits", lambda password, stored: password == "right" and bool(stored)
     )
     async with cluster() as c:
         await c.person("ann", SHOP, password="correct horse")
         for name in ("ann", "nobody", "ann", "ann", "ann"):
-            with pytest.raises(PermissionDenied, match=people.WRONG):
+            with pytest.raises(PermissionDenied, match=users.WRONG):
                 await c.sign_in(name, "guess")
         with pytest.raises(PermissionDenied, match="too many wrong passwords"):
             await c.sign_in("ann", "right")

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from manager.control import powers
+from manager.control.auth import privileges
 from pyswarm.api import CreateRequest, ExecInputMessage, ExecStart, NodeCommand, SpecBox, UpdateRequest
 from pyswarm.errors import Conflict, PermissionDenied
 from pyswarm.objects import SLOT_OF_LABEL, Grant
@@ -46,7 +46,9 @@ def labelled(spec, key, value):
     ],
 )
 def test_a_log_goes_to_servers_alone(option, value, power):
-    assert bool(powers.of_task(TaskSpec(log_driver=Driver(name="syslog", options={option: value})))) == power
+    assert (
+        bool(privileges.of_task(TaskSpec(log_driver=Driver(name="syslog", options={option: value})))) == power
+    )
 
 
 @pytest.mark.parametrize(

@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from pyswarm import pki
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.pki import KeyPair, Subject
+from pyswarm.transport import pki
+from pyswarm.transport.pki import KeyPair, Subject
 
 NOW = 1_700_000_000.0
 DAY = 86_400.0

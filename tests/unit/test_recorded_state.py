@@ -12,7 +12,7 @@ from manager.store import backup
 from manager.store.schema import refuse_newer
 from pyswarm.errors import Fatal, Invalid
 from pyswarm.objects import SCHEMA_VERSION, Cluster, kind_of
-from pyswarm.wire import decode, encode
+from pyswarm.transport.wire import decode, encode
 from tests.fixtures.record_state import summary
 
 RECORDED = sorted((Path(__file__).parent.parent / "fixtures").glob("state-*.backup"))

@@ -17,9 +17,9 @@ import pytest
 from node_agent.images.auth import Credentials
 from node_agent.images.registry import Registry
 from pyswarm.errors import PermissionDenied, Unavailable
-from pyswarm.references import parse
-from pyswarm.registries import check
-from pyswarm.registry_http import Challenge, challenges, same_server
+from pyswarm.images.references import parse
+from pyswarm.images.registries import check
+from pyswarm.images.registry_http import Challenge, challenges, same_server
 
 ALICE = Credentials("alice", "wonderland")
 BASIC = "Basic " + base64.b64encode(b"alice:wonderland").decode()

@@ -11,17 +11,17 @@ from dataclasses import dataclass, replace
 import grpc.aio
 import pytest
 
-from engine_api import remembered
-from engine_api.remembered import RememberingStub
-from manager.control.guard import Guard
+from engine_api import response_cache
+from engine_api.response_cache import RememberingStub
+from manager.control.auth.authorization import Guard
 from manager.store import Put
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Cluster, Grant, Node, Task, User
-from pyswarm.revision import SharedRevision
-from pyswarm.rpc import Peer, add_service, identify_local
 from pyswarm.specs import NodeSpec
+from pyswarm.transport.revision import SharedRevision
+from pyswarm.transport.rpc import Peer, add_service, identify_local
 from tests.unit.leader import Leader, leading, task
 
 MANAGER = Node(id="m1", role="manager")
@@ -126,7 +126,7 @@ async def test_nobody_gets_what_was_answered_to_another(tmp_path):
 
 
 async def test_long_lists_are_not_kept(tmp_path, monkeypatch):
-    monkeypatch.setattr(remembered, "KEPT", 2)
+    monkeypatch.setattr(response_cache, "KEPT", 2)
     async with engine_of(tmp_path) as engine:
         await engine.leader.put(task("t2", "m1"), task("t3", "m1"))
         assert await engine.tasks() == await engine.tasks() == ["t1", "t2", "t3"]

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from engine_api import versions
-from engine_api.call import read_filters
+from engine_api.http import versions
+from engine_api.http.request import read_filters
 from pyswarm.errors import Invalid
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over

@@ -9,7 +9,7 @@ import pytest
 
 from engine_api.containers import host_config, view
 from engine_api.containers.view import Container, containers
-from pyswarm import container_filters
+from pyswarm.docker import container_filters
 from pyswarm.errors import Invalid
 from pyswarm.objects import (
     AllocatedPool,

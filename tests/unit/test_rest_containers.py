@@ -13,11 +13,11 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from engine_api.frames import framed
+from engine_api.http.frames import framed
 from pyswarm.api import ExecOutputMessage, LogMessage
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import Task, TaskState, TaskStatus
-from pyswarm.rpc import Peer
+from pyswarm.transport.rpc import Peer
 from tests.unit.cli_manager import PlayedControl
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import Rest, rest_over
@@ -235,7 +235,7 @@ async def test_a_list_of_containers_is_the_same_in_parts(
         whole = await names("all=1")
         assert len(whole) > 6 and whole[:4] == ["/c2", "/c4", "/c1", "/c3"]
         monkeypatch.setattr("manager.control.query.PAGE", 3)
-        monkeypatch.setattr("engine_api.lists.IN_MEMORY", 2)
+        monkeypatch.setattr("engine_api.http.lists.IN_MEMORY", 2)
         assert await names("all=1") == whole
         assert await names("limit=4") == whole[:4]
         assert await names("all=1", before=["c4"], since=[whole[6]]) == whole[2:6]
@@ -250,10 +250,12 @@ async def test_an_image_is_asked_for_once_for_each_person(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ask = AsyncMock(return_value=IMAGE)
-    monkeypatch.setattr("pyswarm.nodes.ask", ask)
+    monkeypatch.setattr("pyswarm.remote.node_client.ask", ask)
     task = Task(id="t" * 25, status=TaskStatus(state=TaskState.RUNNING, container_id="t", image_id="abc"))
     async with rest_over(tmp_path, task) as rest:
         for person, asked in (("ann", 1), ("ann", 1), ("bob", 2)):
-            monkeypatch.setattr("engine_api.call.caller", lambda request, by=person: Peer("admin", by=by))
+            monkeypatch.setattr(
+                "engine_api.http.request.caller", lambda request, by=person: Peer("admin", by=by)
+            )
             await rest("GET", "/containers/json")
             assert ask.call_count == asked

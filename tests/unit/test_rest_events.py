@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from engine_api.event_json import Watched, checked, messages, passes, watched
+from engine_api.events.to_json import Watched, checked, messages, passes, watched
 from pyswarm.api import EventMessage
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, TaskStatus, kind_of

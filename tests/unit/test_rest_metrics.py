@@ -8,12 +8,12 @@ import aiohttp
 from aiohttp import web
 from prometheus_client.parser import text_string_to_metric_families
 
-from engine_api.call import Backend
+from engine_api.http.request import Backend
 from engine_api.metrics import Figures, exporting, exposition
 from pyswarm.api import InfoResponse
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import ContainerStats, Node, Service, Task
 from tests.unit.cli_manager import CliManager
 from tests.unit.docker_engine import NODE1, world

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from engine_api.app import ROUTES
-from engine_api.call import Route
+from engine_api.http.request import Route
 
 PAGE = Path(__file__).parents[2] / "docs" / "docker.md"
 

@@ -12,9 +12,8 @@ from urllib.parse import quote
 
 import pytest
 
-from engine_api import logs
-from engine_api.frames import framed
-from pyswarm import pki
+from engine_api.http.frames import framed
+from engine_api.routes import logs
 from pyswarm.api import ListRequest, LogMessage
 from pyswarm.objects import (
     AllocatedPool,
@@ -30,6 +29,7 @@ from pyswarm.objects import (
     TaskStatus,
 )
 from pyswarm.specs import ContainerSpec, NetworkSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.transport import pki
 from tests.unit.cli_manager import NODE
 from tests.unit.docker_engine import world
 from tests.unit.rest_client import rest_over

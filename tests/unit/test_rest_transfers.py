@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from engine_api.transfers import PULL, PUSH, Layers
+from engine_api.routes.registry import PULL, PUSH, Layers
 
 
 def test_a_layer_on_its_way() -> None:

@@ -12,18 +12,18 @@ from pathlib import Path
 
 import pytest
 
-from cli.trust import progress, shown
+from cli.commands.trust import progress, shown
 from manager.keys.ca import Authority
 from manager.keys.sealer import Sealer, new_key
 from manager.keys.trust import signer_of, trust_of
 from manager.orchestrator.rotation import BATCH, RootRotation
 from manager.state import State
-from pyswarm import pki
 from pyswarm.api import RotateCARequest
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, NodeStatus, Object, kind_of
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
+from pyswarm.transport import pki
 
 NOW = time.time()
 

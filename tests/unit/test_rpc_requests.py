@@ -12,7 +12,7 @@ import pytest
 
 from pyswarm.api import ExecInputMessage, ExecOutputMessage
 from pyswarm.errors import Unavailable
-from pyswarm.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
+from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, Stub, add_service, channel, identify_local
 
 
 class Handler:

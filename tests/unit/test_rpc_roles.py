@@ -15,7 +15,7 @@ import grpc
 import grpc.aio
 import pytest
 
-from pyswarm import errors, pki, wire
+from pyswarm import errors
 from pyswarm.api import METHODS, Empty, EventsRequest, GetRequest, Method, NodeCommand, Role
 from pyswarm.errors import (
     Conflict,
@@ -28,9 +28,10 @@ from pyswarm.errors import (
     Unavailable,
     Untrusted,
 )
-from pyswarm.local_socket import LocalSocket, account_of
-from pyswarm.pki import KeyPair, Subject
-from pyswarm.rpc import (
+from pyswarm.transport import pki, wire
+from pyswarm.transport.local_socket import LocalSocket, account_of
+from pyswarm.transport.pki import KeyPair, Subject
+from pyswarm.transport.rpc import (
     MAX_TEXT,
     SERVER_OPTIONS,
     TLS,

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from pyswarm.constraints import node_matches, normal_architecture, parse, parse_all, unmatched
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
+from pyswarm.validation.constraints import node_matches, normal_architecture, parse, parse_all, unmatched
 from tests.unit.rounds import node
 
 PARSED = [

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from cli.screen import coloured, fitted
-from cli.table import aligned
+from cli.output.screen import coloured, fitted
+from cli.output.table import aligned
 
 NODES = [
     "ID\tHOSTNAME\tSTATUS\tAVAILABILITY\tMANAGER STATUS",

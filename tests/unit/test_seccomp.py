@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from node_agent.runtime.seccomp import Machine, Profiles, convert
-from pyswarm import capabilities
 from pyswarm.errors import Invalid
+from pyswarm.validation import capabilities
 
 X86 = Machine("x86_64", (6, 1))
 PROFILE: dict[str, Any] = {

@@ -13,8 +13,8 @@ from manager.control.images import Images
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import NodeState, NodeStatus, Service, Task, TaskState
-from pyswarm.rpc import Peer
 from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.transport.rpc import Peer
 from tests.unit.leader import Leader, leading, node, task
 
 AUTH = "YWRhOnMzY3JldA=="

@@ -4,9 +4,9 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from node_agent.health import facts
-from node_agent.health.standing import WHILE_ILL, WHILE_WELL, Standing
-from pyswarm.node_commands import Examine
-from pyswarm.nodeconfig import NodeConfig
+from node_agent.health.report import WHILE_ILL, WHILE_WELL, Standing
+from pyswarm.api.node_commands import Examine
+from pyswarm.host.nodeconfig import NodeConfig
 
 
 async def test_findings_come_and_go(monkeypatch):

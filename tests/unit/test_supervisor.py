@@ -15,13 +15,13 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm import supervisor
-from pyswarm.supervisor import Daemon, hold, holder
+from pyswarm.host import supervisor
+from pyswarm.host.supervisor import Daemon, hold, holder
 
 DAEMON = """
 import os, sys, time
 from pathlib import Path
-from pyswarm.supervisor import hold
+from pyswarm.host.supervisor import hold
 state = Path(sys.argv[1])
 assert hold(state / "run" / "agent.lock") is not None, "another one runs"
 with (state / "starts").open("a") as file:
@@ -130,7 +130,7 @@ def test_a_lock_is_held_by_one_process_and_named(tmp_path: Path) -> None:
     lock = tmp_path / "x.lock"
     assert holder(lock) == 0
     code = (
-        "import sys; from pathlib import Path; from pyswarm.supervisor import hold\n"
+        "import sys; from pathlib import Path; from pyswarm.host.supervisor import hold\n"
         "assert hold(Path(sys.argv[1])) is not None; print('held', flush=True); sys.stdin.read()"
     )
     command = [sys.executable, "-c", code, str(lock)]

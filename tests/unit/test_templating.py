@@ -18,7 +18,7 @@ from pyswarm.specs import (
     SecretSpec,
     TaskSpec,
 )
-from pyswarm.templating import expand_container, render_payload
+from pyswarm.validation.templating import expand_container, render_payload
 
 NODE = Node(
     id="n1",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cli.top import Watch
+from cli.commands.top import Watch
 from pyswarm.objects import ContainerStats, Node, Service, Task, TaskState
 from tests.unit.docker_engine import world
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyswarm import unpacking
+from pyswarm.host import unpacking
 
 
 @pytest.fixture(params=[True, False], ids=["filters", "none"])

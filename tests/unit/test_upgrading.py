@@ -8,7 +8,7 @@ import pytest
 
 from cli.machine.packages import chosen, version_of
 from cli.machine.upgrading import in_order, name_of, unwell
-from node_agent.program.packing import Installed, Unpackable, fitting
+from node_agent.self_update.packing import Installed, Unpackable, fitting
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
 

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from pyswarm import validate
 from pyswarm.errors import Invalid
 from pyswarm.specs import (
     Autoscale,
@@ -37,6 +36,7 @@ from pyswarm.specs import (
     UpdateConfig,
     VolumeSpec,
 )
+from pyswarm.validation import validate
 
 GOOD = ServiceSpec(name="web", task=TaskSpec(container=ContainerSpec(image="nginx:1.25")))
 JOB = replace(

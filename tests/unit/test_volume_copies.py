@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.control.volumes import notes_on_volumes
-from manager.orchestrator.copies import PROVISIONAL, backups_due, due, next_backup, pause, too_few
+from manager.orchestrator.volume_replication import PROVISIONAL, backups_due, due, next_backup, pause, too_few
 from pyswarm.objects import Service, Volume
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.golden.stage import Stage

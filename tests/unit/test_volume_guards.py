@@ -6,16 +6,16 @@ import pytest
 
 from manager.control.desired import create_service
 from manager.control.volumes import bind_volume, move_volume
-from manager.orchestrator.copies import backup_secret
+from manager.orchestrator.volume_replication import backup_secret
 from manager.state import State
 from manager.volumes.copy import backup_of, kept_volume
 from pyswarm.client import Client
 from pyswarm.clock import SeededIds
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.nodeconfig import NodeConfig
+from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Meta, Secret, Volume, VolumeMove
+from pyswarm.remote.volumes import arrived
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, BackupSpec, SecretSpec, VolumeSpec
-from pyswarm.volumes import arrived
 from tests.golden.stage import Stage
 from tests.unit.cli_manager import CliManager
 

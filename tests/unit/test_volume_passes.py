@@ -12,8 +12,8 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, State
 from manager.volumes.copy import Copy, Locks
-from manager.volumes.keeper import VolumeKeeper
 from manager.volumes.mover import VolumeMover
+from manager.volumes.replicator import VolumeKeeper
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import beside

@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from cli.events import told
+from cli.commands.events import told
 from engine_api.metrics import Figures, exposition
 from pyswarm.api import EventMessage, InfoResponse, ObjectBox
 from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, VolumeCopy, VolumeMove
+from pyswarm.remote.volumes import Copy
 from pyswarm.specs import BackupSpec, VolumeSpec
-from pyswarm.volumes import Copy
 from tests.unit.test_rest_metrics import samples, value
-from web.happenings import Narrator
+from web.event_text import Narrator
 
 SPEC = VolumeSpec(name="data", copies=2, backup=BackupSpec(to="/b", secret="s"))
 DATA = Volume(id="v", spec=SPEC, node_id="n1", copies=(VolumeCopy(node_id="n2", at=5.0),))

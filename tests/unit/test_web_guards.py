@@ -8,7 +8,7 @@ import pytest
 from aiohttp import WSServerHandshakeError
 
 from tests.unit.web_page import page_over
-from web import guards
+from web import csrf
 
 
 async def test_a_token_lets_one_browser_in(tmp_path):
@@ -107,5 +107,5 @@ async def test_only_the_pages_own_files_are_served(tmp_path):
 
 
 def test_the_page_on_loopback_has_loopbacks_names():
-    assert all(map(guards.here, ("localhost", "127.0.0.1", "::1")))
-    assert not any(map(guards.here, ("", "localhost.evil.example", "10.0.0.1")))
+    assert all(map(csrf.here, ("localhost", "127.0.0.1", "::1")))
+    assert not any(map(csrf.here, ("", "localhost.evil.example", "10.0.0.1")))

@@ -20,7 +20,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import STACK_LABEL, ContainerSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.unit.web_page import page_over
-from web.happenings import Narrator
+from web.event_text import Narrator
 
 WEB = Service(
     id="s1",

@@ -19,8 +19,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from proto import generate
-from pyswarm import api, objects, specs, wire
-from pyswarm.message import Message, own_fields
+from pyswarm import api, objects, specs
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -35,6 +34,8 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import ClusterSpec
+from pyswarm.transport import wire
+from pyswarm.transport.message import Message, own_fields
 from pyswarm.v1 import api_pb2, objects_pb2
 
 ROOT = Path(__file__).parents[2]

@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from node_agent.lifecycle import Stopping
-from node_agent.ports import Paths
-from node_agent.preparation import generic_resources
-from node_agent.task_context import WorkerOptions
+from node_agent.interfaces import Paths
+from node_agent.task.context import WorkerOptions
+from node_agent.task.lifecycle import Stopping
+from node_agent.task.preparation import generic_resources
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, NotFound

@@ -8,8 +8,8 @@ import re
 from dataclasses import dataclass, field
 
 from node_agent.images.dockerfile.stages import Contents, Stages
-from pyswarm.dockerfiles import mount_fields
 from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import mount_fields
 
 
 @dataclass(slots=True)

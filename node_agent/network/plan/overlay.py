@@ -20,8 +20,8 @@ from node_agent.network.plan.addresses import (
 )
 from node_agent.network.plan.rules import Ruleset, balance, gateways_to_host
 from pyswarm.errors import Invalid
-from pyswarm.lan_networks import Lan, lan_of
 from pyswarm.objects import IngressPort, Member, Network, NetworkTable, ServiceEntry
+from pyswarm.validation.lan_networks import Lan, lan_of
 
 LOCAL_BRIDGE = "local"
 LOCAL_INDEX = 1 << 28

@@ -12,7 +12,7 @@ from node_agent.network.plan.rules import Ruleset, balance
 from pyswarm.errors import Invalid
 from pyswarm.objects import IngressPort, NetworkTable, Task
 from pyswarm.specs import PortConfig
-from pyswarm.validate import is_ip
+from pyswarm.validation.validate import is_ip
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from node_agent.ports import Launch
+from node_agent.interfaces import Launch
 from node_agent.runtime import cgroups
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec.context import DEFAULT_SYSCTLS, Context, DeviceNode, Host, Json
@@ -15,11 +15,11 @@ from node_agent.runtime.oci_spec.mounts import mounts_part, root_propagation
 from node_agent.runtime.oci_spec.process import process_part
 from node_agent.runtime.oci_spec.resources import disk_paths, resources_part
 from node_agent.runtime.oci_spec.security import read_security
-from pyswarm import capabilities
-from pyswarm.devices import is_name
 from pyswarm.errors import Invalid
 from pyswarm.specs import ContainerSpec
-from pyswarm.system_paths import MASKED, READ_ONLY
+from pyswarm.validation import capabilities
+from pyswarm.validation.devices import is_name
+from pyswarm.validation.system_paths import MASKED, READ_ONLY
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from node_agent.ports import Launch
+from node_agent.interfaces import Launch
 from node_agent.runtime.cgroups import CgroupLayout
-from pyswarm import capabilities
 from pyswarm.specs import ContainerSpec, ResourceRequirements
+from pyswarm.validation import capabilities
 
 Json = dict[str, Any]  # a JSON document's own shape
 

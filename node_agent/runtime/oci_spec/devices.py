@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from node_agent.runtime.oci_spec.context import Context, DeviceNode, Json
-from pyswarm.devices import is_name
 from pyswarm.errors import Invalid
 from pyswarm.specs import DeviceMapping
+from pyswarm.validation.devices import is_name
 
 
 def _allow(access: str, kind: str = "a", major: int | None = None, minor: int | None = None) -> Json:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from node_agent.ports import BindMount
+from node_agent.interfaces import BindMount
 from node_agent.runtime.oci_spec.context import Context, Json
 from pyswarm.errors import Invalid
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from node_agent.ports import Launch
+from node_agent.interfaces import Launch
 from node_agent.runtime.oci_spec.context import Context, Json
 from node_agent.runtime.oci_spec.mounts import INIT_TARGET
 from pyswarm.errors import Invalid
 from pyswarm.specs import Ulimit
-from pyswarm.validate import ULIMITS
+from pyswarm.validation.validate import ULIMITS
 
 DEFAULT_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 INFINITY = (1 << 64) - 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from node_agent.ports import ImageConfig, Launch
+from node_agent.interfaces import ImageConfig, Launch
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.oci_spec.context import Context, DeviceNode, Host, Json
 from node_agent.runtime.oci_spec.devices import device_rules

@@ -1,0 +1,1 @@
+"""The images and volumes in a cluster backup."""

@@ -1,0 +1,54 @@
+"""The images in a backup: found on the nodes when it is made, given to the first node of the restored cluster."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import aclosing
+from typing import TYPE_CHECKING
+
+from cli.commands.image import wanted_by_services
+from pyswarm.api.node_commands import LoadImages, ResolveImage, SaveImages
+from pyswarm.errors import PyswarmError
+from pyswarm.remote import node_client
+
+if TYPE_CHECKING:
+    from manager.store.backup_images import Writer
+    from pyswarm.client import Client
+
+
+async def save(client: Client, writer: Writer) -> Sequence[str]:
+    """Add the images that services need and no registry has; returns their names."""
+    where = await _built(client)
+    for node, images in where.items():
+        async with aclosing(
+            node_client.pieces(client, SaveImages(references=tuple(images)), node=node)
+        ) as archive:
+            async for piece in archive:
+                writer.write(piece)
+        writer.end()
+    return [image for images in where.values() for image in images]
+
+
+async def _built(client: Client) -> dict[str, list[str]]:
+    """Images that were built in the cluster, by a node that has them."""
+    wanted = await wanted_by_services(client)
+    found: dict[str, list[str]] = {}
+    for node in await node_client.ready(client):
+        for image in list(wanted):
+            try:
+                await node_client.ask(client, ResolveImage(reference=image, built=True), node=node.id)
+            except PyswarmError:
+                continue
+            found.setdefault(node.id, []).append(image)
+            wanted.remove(image)
+    return found
+
+
+async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:
+    """Give the images of a backup to the manager's node; returns their names."""
+    return (await node_client.ask(client, LoadImages(), data=pieces(archive)))["loaded"]
+
+
+async def pieces(archive: Iterator[bytes]) -> AsyncIterator[bytes]:
+    for piece in archive:
+        yield piece

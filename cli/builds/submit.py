@@ -1,0 +1,75 @@
+"""Sending a build to a node, with what it needs of this machine: folders, logins, SSH agents."""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import IO, TYPE_CHECKING
+
+from cli import credentials
+from cli.builds import context_archive
+from pyswarm.api.node_commands import BuildImage, Identified
+from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import PACKED
+from pyswarm.remote import node_client
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def build_on(client: Client, asked: BuildImage, node: str, say: node_client.Say) -> Identified:
+    """Build on a node from a directory here, standard input ("-") or a URL, with all logins of this user."""
+    contexts = asked.additional_contexts
+    folders = {name: Path(place).resolve() for name, place in contexts.items() if not _remote(place)}
+    travelling = asked.context != "-" and not _remote(asked.context)
+    places = {name: f"{PACKED}/{n}" if travelling else str(folders[name]) for n, name in enumerate(folders)}
+    asked = replace(
+        asked,
+        auths=credentials.registry_auths(),
+        ssh=tuple(map(_agent, asked.ssh)),
+        additional_contexts={**contexts, **places},
+    )
+    if _remote(asked.context):
+        return await node_client.ask(client, asked, node=node, say=say)
+    file, name = _packed(asked, [(places[name], folder) for name, folder in folders.items()])
+    with file:
+        question = replace(asked, context="-", dockerfile=name)
+        return await node_client.ask(client, question, node=node, data=context_archive.pieces(file), say=say)
+
+
+def _remote(context: str) -> bool:
+    return "://" in context or context.startswith("git@")
+
+
+def _agent(entry: str) -> str:
+    """`id[=path,...]` for the node's agent, which has neither this user's variables nor this directory."""
+    id, _, paths = entry.partition("=")
+    paths = paths or os.environ.get("SSH_AUTH_SOCK", "")
+    if not paths:
+        raise Invalid(f"ssh {id}: SSH_AUTH_SOCK is not set: start ssh-agent, or name a key as {id}=FILE")
+    return f"{id}={','.join(str(Path(path).expanduser().absolute()) for path in paths.split(','))}"
+
+
+def _packed(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
+    """The archive to send, and the Dockerfile's name in it."""
+    context, dockerfile = asked.context, asked.dockerfile
+    if context == "-":
+        data = sys.stdin.buffer.read()
+        if data[257:262] == b"ustar" or data[:2] == b"\x1f\x8b":
+            return io.BytesIO(data), dockerfile
+        return context_archive.pack_dockerfile(data), "Dockerfile"
+    place = Path(context)
+    if not dockerfile or asked.dockerfile_inline:
+        return context_archive.pack(place, "", further=further), ""
+    path = Path(dockerfile)
+    inside = path if path.is_absolute() else (place / path if (place / path).exists() else path)
+    if not inside.is_file():
+        raise Invalid(f"unable to evaluate the Dockerfile: {inside} does not exist")
+    if not inside.resolve().is_relative_to(place.resolve()):
+        return context_archive.pack(place, ".pyswarm.Dockerfile", inside, further), ".pyswarm.Dockerfile"
+    name = inside.resolve().relative_to(place.resolve()).as_posix()
+    return context_archive.pack(place, name, further=further), name

@@ -1,0 +1,215 @@
+"""`pyswarm backup` and `restore`: the cluster's state in a file, and a cluster from it on an empty machine."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import current_app, warn
+from cli.lazy import GoCommand
+from pyswarm.errors import Conflict, Invalid, Locked, Unavailable
+
+if TYPE_CHECKING:
+    from manager.keys.sealer import Sealer
+    from pyswarm.client import Client
+    from pyswarm.host.nodeconfig import NodeConfig
+
+
+PASSPHRASE = click.option(
+    "--passphrase-file",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="File whose first line is the passphrase.",
+)
+
+
+@click.command(cls=GoCommand)
+@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.option("--encrypt", is_flag=True, help="Encrypt it under a passphrase, which is asked for.")
+@PASSPHRASE
+@click.option("--images", is_flag=True, help="Save the images that were built in the cluster, too.")
+@click.option("--volumes", is_flag=True, help="Save the data of volumes, too.")
+def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool, volumes: bool) -> None:
+    """Save the cluster's state in FILE, with its CA and the keys to its secrets: as secret as those, unless it is
+    encrypted (--encrypt or --passphrase-file). Runs on a manager, as root, while the cluster works.
+
+    With --images it has the images that services need and no registry has. With --volumes it has the data of volumes,
+    each as it is at one moment; those with backups of their own are backed up there instead.
+    """
+    from pyswarm.host import nodeconfig
+
+    passphrase = _passphrase(passphrase_file) if passphrase_file is not None else ""
+    if encrypt and not passphrase:
+        passphrase = click.prompt("Passphrase", hide_input=True, confirmation_prompt=True, err=True)
+    config = nodeconfig.load(current_app().state_dir)
+    if config.role != "manager":
+        raise Conflict(
+            "this node is a worker, which has no copy of the cluster's state: run this on a manager"
+        )
+    if not images and not volumes:
+        count = asyncio.run(_saved(config, file, passphrase))
+        click.echo(f"Saved {count} objects in {file}.")
+        return
+    fresh = file.with_name(f".{file.name}.part")
+    try:
+        count = asyncio.run(_saved(config, fresh, passphrase))
+        more = current_app().run(lambda client: _added(client, fresh, passphrase, images, volumes))
+        fresh.replace(file)
+    finally:
+        fresh.unlink(missing_ok=True)
+    click.echo(f"Saved {count} objects and {more} in {file}.")
+
+
+async def _added(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
+    """Put images and volumes behind the state; says how many."""
+    from cli.backups import images as image_backup
+    from cli.backups import volumes as volume_backup
+    from manager.store.backup_images import adding
+
+    said: list[str] = []
+    with adding(file, passphrase) as writer:
+        if images:
+            said.append(f"{len(await image_backup.save(client, writer))} images")
+        if volumes:
+            said.append(f"{len(await volume_backup.save(client, writer))} volumes")
+    return " and ".join(said)
+
+
+def _passphrase(file: Path) -> str:
+    """Raises Invalid when there is none in the file."""
+    try:
+        line = file.read_text().split("\n", 1)[0].rstrip("\r")
+    except (OSError, UnicodeDecodeError) as error:
+        raise Invalid(f"--passphrase-file: cannot read {file}: {error}") from None
+    if not line:
+        raise Invalid(f"--passphrase-file: the first line of {file} is empty")
+    return line
+
+
+async def _saved(config: NodeConfig, file: Path, passphrase: str) -> int:
+    from manager.keys.identity import node_tls
+    from manager.raft.voting import etcd_config
+    from manager.store import backup
+    from manager.store.etcd import EtcdStore
+    from pyswarm.clock import SystemClock
+
+    sealer = await _sealer(config)
+    store = EtcdStore.connect([etcd_config(config).local_endpoint], node_tls(config), seal=sealer)
+    try:
+        taken = await backup.take(store, SystemClock().now(), sealer.keys)
+    finally:
+        await store.close()
+    backup.save(taken, file, passphrase)
+    return len(taken.objects)
+
+
+async def _sealer(config: NodeConfig) -> Sealer:
+    """The key of the store: from its file, or from the manager where that is locked (autolock). Raises Locked when
+    the manager has not been unlocked."""
+    from manager.keys.lock import Vault
+    from manager.keys.sealer import Sealer
+    from manager.main import vault_socket
+    from pyswarm.api import Empty, SealKeysResponse
+    from pyswarm.transport.rpc import Stub, channel
+
+    vault = Vault(config.state, config.run)
+    if not vault.locked:
+        return vault.load()
+    if not vault_socket(config).exists():
+        raise Locked
+    stub = Stub(channel(f"unix:{vault_socket(config)}"))
+    try:
+        answer: SealKeysResponse = await stub.unary("Vault.SealKeys", Empty())
+    except Unavailable:
+        raise Locked from None
+    finally:
+        await stub.close()
+    return Sealer(*answer.keys)
+
+
+@click.command(cls=GoCommand)
+@click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@PASSPHRASE
+@click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
+@click.option("--listen-addr", default="", help="Listen address (format: <ip>[:port]), 0.0.0.0:2377.")
+@click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
+@click.option("--api-port", type=click.IntRange(1, 65535), default=2378, show_default=True)
+@click.option("--etcd-client-port", type=click.IntRange(1, 65535), default=2379, show_default=True)
+@click.option("--etcd-peer-port", type=click.IntRange(1, 65535), default=2380, show_default=True)
+@click.option(
+    "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
+)
+@click.option("--link-prefix", default="ps", hidden=True)
+@click.option(
+    "--insecure-registry",
+    "insecure_registries",
+    multiple=True,
+    help="Registry to use without TLS (host[:port]).",
+)
+def restore(
+    file: Path,
+    passphrase_file: Path | None,
+    api_port: int,
+    etcd_client_port: int,
+    etcd_peer_port: int,
+    **flags: Any,  # those that InitOptions takes as they are
+) -> None:
+    """Start a cluster from the backup in FILE on this machine, which becomes its only manager: after the old
+    managers are lost. Their nodes stay listed, down, until they are removed."""
+    from cli.machine import initializing
+    from pyswarm.host.nodeconfig import Ports
+
+    app = current_app()
+    passphrase = _asked(file, passphrase_file)
+    options = initializing.InitOptions(
+        state_dir=app.state_dir,
+        run_dir=app.run_dir,
+        ports=Ports(api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
+        restore=file,
+        passphrase=passphrase,
+        **flags,
+    )
+    result = initializing.init(options)
+    click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")
+    app.run(lambda client: _loaded(client, file, passphrase))
+
+
+async def _loaded(client: Client, file: Path, passphrase: str) -> None:
+    """Bring back the images and volumes, and say which are lost."""
+    from cli.backups import images as image_backup
+    from cli.backups import volumes as volume_backup
+    from manager.store.backup import is_encrypted
+    from manager.store.backup_images import archives
+
+    images: list[str] = []
+    volumes: list[str] = []
+    for archive in archives(file, passphrase if is_encrypted(file) else ""):
+        if archive.volume:
+            await volume_backup.load(client, archive.volume, archive.pieces)
+            volumes.append(archive.volume)
+        else:
+            images += await image_backup.load(client, archive.pieces)
+    if images:
+        click.echo(f"Loaded images: {', '.join(images)}")
+    fetched, lost = await volume_backup.fetch(client, volumes)
+    if volumes or fetched:
+        click.echo(f"Loaded volumes: {', '.join([*volumes, *fetched])}")
+    if lost:
+        warn(
+            f"The data of {', '.join(lost)} were on nodes that are lost, and the services wait for them: "
+            "`pyswarm volume update --node NODE VOLUME` starts them with what NODE has, or empty"
+        )
+
+
+def _asked(file: Path, passphrase_file: Path | None) -> str:
+    """The passphrase of a backup: from its file, or from the terminal where it needs one."""
+    from manager.store import backup
+
+    if passphrase_file is not None:
+        return _passphrase(passphrase_file)
+    if backup.is_encrypted(file) and sys.stdin.isatty():
+        return click.prompt("Passphrase", hide_input=True, err=True)
+    return ""

@@ -1,0 +1,483 @@
+"""`pyswarm init`, `leave`, `join-token`, `info`, `version`: the cluster and this machine's part in it."""
+
+from __future__ import annotations
+
+import platform
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import App, connected, current_app, warn
+from cli.lazy import GoCommand, option_set
+from cli.output.table import executed, inspected, parsed
+from cli.parsing import values
+from cli.parsing.parameters import DURATION
+from pyswarm import __version__
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.errors import Locked, NotFound, PyswarmError, Unavailable
+
+if TYPE_CHECKING:
+    from pyswarm.api import InfoResponse
+    from pyswarm.client import Client
+    from pyswarm.objects import Cluster, Node
+
+JOIN_HINT = """To add a {role} to this swarm, run the following command:
+
+    pyswarm join --token {token} {address}
+
+On a machine that has no pyswarm yet, first:
+
+    {way}
+"""
+
+
+def join_hint(role: str, token: str, address: str) -> str:
+    """What to do on the next machine."""
+    from cli.machine import source
+
+    return JOIN_HINT.format(role=role, token=token, address=address, way=source.way())
+
+
+_agent_options = option_set(
+    click.option(
+        "--cgroup-parent", default="/pyswarm", show_default=True, help="Parent cgroup of all containers."
+    ),
+    click.option(
+        "--cgroup-driver",
+        type=click.Choice(("auto", "cgroupfs", "systemd")),
+        default="auto",
+        show_default=True,
+        help="Who makes the cgroups of containers.",
+    ),
+    click.option("--link-prefix", default="ps", hidden=True),
+    click.option(
+        "--insecure-registry",
+        "insecure_registries",
+        multiple=True,
+        help="Registry to use without TLS (host[:port]).",
+    ),
+    click.option(
+        "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
+    ),
+)
+"""The flags for how a node runs containers."""
+
+init_options = option_set(
+    click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
+    click.option(
+        "--autolock",
+        is_flag=True,
+        help="Lock the managers' keys: after a start they want the unlock key.",
+    ),
+    click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active"),
+    click.option(
+        "--cert-expiry",
+        type=DURATION,
+        default="2160h",
+        show_default=True,
+        help="Validity of node certificates.",
+    ),
+    click.option("--data-path-addr", default="", help="Address or interface for data path traffic."),
+    click.option("--data-path-port", type=click.IntRange(1024, 49151), default=4789, show_default=True),
+    click.option("--default-addr-pool", multiple=True, help="Default address pool in CIDR format."),
+    click.option(
+        "--default-addr-pool-mask-length", type=click.IntRange(1, 32), default=24, show_default=True
+    ),
+    click.option("--dispatcher-heartbeat", type=DURATION, default="1s", show_default=True),
+    click.option(
+        "--force-new-cluster",
+        is_flag=True,
+        help="Make this manager the only one, with the state that it has.",
+    ),
+    click.option(
+        "--external-ca",
+        multiple=True,
+        help="Who signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
+    ),
+    click.option(
+        "--max-snapshots", type=int, default=0, help="Number of additional Raft snapshots to retain."
+    ),
+    click.option(
+        "--snapshot-interval",
+        type=int,
+        default=10_000,
+        show_default=True,
+        help="Number of log entries between Raft snapshots.",
+    ),
+    click.option(
+        "--docker-swarm",
+        is_flag=True,
+        help="Let Docker's clients leave the swarm, with all in it, and start a new one: for test machines.",
+    ),
+    click.option("--label", multiple=True, help="Labels of this node (key=value)."),
+    click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377)."),
+    click.option(
+        "--task-history-limit", type=int, default=5, show_default=True, help="Ended tasks kept per slot."
+    ),
+    click.option("--state-dir", "state", default="", metavar="DIR", help="Where this node keeps its state."),
+    click.option(
+        "--run-dir",
+        "run",
+        default="",
+        metavar="DIR",
+        help="Where this node keeps what a reboot may lose.",
+    ),
+    _agent_options,
+    click.option("--log-format", type=click.Choice(("text", "json")), default="text", hidden=True),
+)
+"""The flags of `init`, Swarm's first."""
+
+
+_PORT = click.IntRange(1, 65535)
+port_options = option_set(
+    click.option(
+        "--api-port", type=_PORT, default=2378, show_default=True, help="Port of the managers' API."
+    ),
+    click.option("--etcd-client-port", type=_PORT, default=2379, show_default=True),
+    click.option("--etcd-peer-port", type=_PORT, default=2380, show_default=True),
+    click.option("--join-port", type=_PORT, default=2377, hidden=True),
+    click.option(
+        "--metrics-addr",
+        default="",
+        metavar="IP[:PORT]",
+        help="Serve Prometheus metrics there, as dockerd does (port 9323), while this node is a manager.",
+    ),
+    click.option(
+        "--docker-addr",
+        default="",
+        metavar="IP[:PORT]",
+        help="Serve Docker's clients there over mutual TLS (port 2376), while this node is a manager.",
+    ),
+)
+"""The flags for where a manager listens."""
+
+
+@click.command(cls=GoCommand)
+@port_options
+@init_options
+def init(
+    default_addr_pool: tuple[str, ...],
+    external_ca: tuple[str, ...],
+    label: tuple[str, ...],
+    max_snapshots: int,
+    snapshot_interval: int,
+    state: str,
+    run: str,
+    api_port: int,
+    etcd_client_port: int,
+    etcd_peer_port: int,
+    join_port: int,
+    **flags: Any,  # those that InitOptions takes as they are
+) -> None:
+    """Start a cluster on this machine, which becomes its first manager."""
+    from pathlib import Path
+
+    from cli.commands.trust import UNLOCK_HINT, external_cas
+    from cli.machine import initializing
+    from pyswarm.host.nodeconfig import Ports
+    from pyswarm.specs import RaftSettings
+
+    app = current_app()
+    options = initializing.InitOptions(
+        default_addr_pool=default_addr_pool or ("10.0.0.0/8",),
+        raft=RaftSettings(snapshot_interval=snapshot_interval, keep_old_snapshots=max_snapshots),
+        external_cas=external_cas(external_ca),
+        labels=values.pairs(label),
+        state_dir=Path(state).absolute() if state else app.state_dir,
+        run_dir=Path(run).absolute() if run else app.run_dir,
+        ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
+        **flags,
+    )
+    result = initializing.init(options)
+    click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
+    if result.root_replaced:
+        click.echo(
+            "The root CA could serve no longer, and was replaced: run 'pyswarm leave --force' on every other node, and "
+            "join it anew.\n"
+        )
+    click.echo(join_hint("worker", result.worker_token, result.address))
+    click.echo(
+        "To add a manager to this swarm, run 'pyswarm join-token manager' and follow the instructions.\n"
+    )
+    if result.unlock_key:
+        click.echo(UNLOCK_HINT.format(key=result.unlock_key))
+
+
+@click.command(cls=GoCommand)
+@click.option(
+    "--restart", is_flag=True, help="End those that run before: a new version takes over. Containers go on."
+)
+def start(restart: bool) -> None:
+    """Start this node's daemons, where they do not run: after a reboot without systemd."""
+    from cli.machine import initializing
+    from pyswarm.host import daemons, nodeconfig
+
+    app = current_app()
+    config = nodeconfig.load(app.state_dir)
+    initializing.check_machine()
+    if restart:
+        daemons.stop(config)
+    daemons.start(config)
+    initializing.wait_up(config)
+    locked = nodeconfig.locked(config)
+    click.echo(f"Node {config.node_id} is up" + (", and locked: run `pyswarm unlock`." if locked else "."))
+
+
+@click.command(cls=GoCommand)
+@click.argument("remote", metavar="HOST:PORT")
+@click.option("--token", required=True, help="Token for entry into the swarm.")
+@click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port]).")
+@click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active")
+@click.option("--data-path-addr", default="", help="Address or interface for data path traffic.")
+@click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377).")
+@_agent_options
+@port_options
+def join(
+    api_port: int,
+    etcd_client_port: int,
+    etcd_peer_port: int,
+    join_port: int,
+    **flags: Any,  # those that JoinOptions takes as they are
+) -> None:
+    """Join a cluster, as a worker or a manager: the token says which."""
+    from cli.commands.node_settings import warn_of_listeners
+    from cli.machine import joining
+    from pyswarm.host.nodeconfig import Ports
+
+    app = current_app()
+    options = joining.JoinOptions(
+        state_dir=app.state_dir,
+        run_dir=app.run_dir,
+        ports=Ports(join=join_port, api=api_port, etcd_client=etcd_client_port, etcd_peer=etcd_peer_port),
+        **flags,
+    )
+    config = joining.join(options)
+    click.echo(f"This node ({config.node_id}) joined a swarm as a {config.role}.")
+    warn_of_listeners(config.role, flags)
+
+
+@click.command(cls=GoCommand)
+@click.option("-f", "--force", is_flag=True, help="Force this node to leave the swarm, ignoring warnings.")
+@click.option("--purge", is_flag=True, help="Also delete this node's volumes and images.")
+def leave(force: bool, purge: bool) -> None:
+    """Leave the cluster: this node's containers end, its state is deleted."""
+    from cli.machine import leaving
+
+    app = current_app()
+    for untold in leaving.leave(app.state_dir, app.run_dir, force=force, purge=purge):
+        warn(untold)
+    click.echo("Node left the swarm.")
+
+
+@click.command(cls=GoCommand)
+@click.argument("role", type=click.Choice(("worker", "manager")))
+@click.option("-q", "--quiet", is_flag=True, help="Only display token.")
+@click.option("--rotate", is_flag=True, help="Rotate join token.")
+@connected
+async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
+    """Show, or rotate, the token that lets a machine join as a worker or a manager."""
+    from pyswarm.api import RotateRequest
+
+    request = RotateRequest(
+        worker_token=rotate and role == "worker", manager_token=rotate and role == "manager"
+    )
+    tokens = await client.join_tokens(request)
+    token = tokens.worker if role == "worker" else tokens.manager
+    if quiet:
+        click.echo(token)
+        return
+    if rotate:
+        click.echo(f"Successfully rotated {role} join token.\n")
+    address = tokens.addresses[0] if tokens.addresses else "HOST:2377"
+    click.echo(join_hint(role, token, address))
+
+
+# ------------------------------------------------------------------------------------------- info, version
+
+
+@click.command(cls=GoCommand)
+@click.option("-f", "--format", default="", metavar="FORMAT", help="json, yaml or a Go template.")
+def info(format: str) -> None:
+    """Display information about the cluster and the manager that answers; of a machine without one, its part in a
+    cluster."""
+    from engine_api import structs
+    from pyswarm.objects import Node
+
+    async def ask(client: Client) -> tuple[InfoResponse, Node | None]:
+        found = await client.info()
+        try:
+            return found, await client.get(Node, "self")
+        except NotFound:
+            warn("WARNING: the manager's own node is not among the cluster's nodes")
+            return found, None
+
+    app = current_app()
+    try:
+        found, node = app.run(ask)
+    except (Unavailable, Locked):
+        alone = _alone(app)
+        if alone is None:
+            raise
+        state, found = alone
+        shown, text = structs.info(found, None, state, manager=False), _alone_text(state, found)
+    else:
+        shown, text = structs.info(found, node), info_text(found, node)
+    click.echo(inspected([shown], format) if format else text, nl=False)
+
+
+def _alone(app: App) -> tuple[str, InfoResponse] | None:
+    """What this machine says of itself where no manager of its own answers, as docker's states: inactive, locked, or
+    an active worker. None when a manager should have answered, or this user may not look."""
+    from pyswarm.api import InfoResponse
+    from pyswarm.host import nodeconfig
+
+    if not app.is_local:
+        return None
+    version = __version__
+    try:
+        if not (app.state_dir / "node.json").exists():
+            return "inactive", InfoResponse(version=version)
+        config = nodeconfig.load(app.state_dir)
+    except OSError:
+        return None
+    if config.role == "manager" and not nodeconfig.locked(config):
+        return None
+    return "locked" if config.role == "manager" else "active", InfoResponse(
+        version=version,
+        node_id=config.node_id,
+        node_addr=config.advertise_addr,
+        manager_addresses=config.managers,
+        state_dir=config.state_dir,
+        run_dir=config.run_dir,
+    )
+
+
+def _alone_text(state: str, found: InfoResponse) -> str:
+    lines = [f"Server Version: {found.version}", f"Swarm: {state}"]
+    if state != "inactive":
+        lines += [
+            f" NodeID: {found.node_id}",
+            " Is Manager: false",
+            f" Node Address: {found.node_addr}",
+            " Manager Addresses:",
+            *(f"  {address}" for address in found.manager_addresses),
+            f"State Dir: {found.state_dir}",
+            f"Run Dir: {found.run_dir}",
+        ]
+    return "\n".join(lines) + "\n"
+
+
+def info_text(found: InfoResponse, node: Node | None) -> str:
+    """The cluster for people."""
+    lines = [
+        f"Server Version: {found.version}",
+        f"Raft: {found.raft_version}",
+        "Swarm: active",
+        f" NodeID: {found.node_id}",
+        " Is Manager: true",
+        f" Is Leader: {'true' if found.is_leader else 'false'}",
+    ]
+    lines += _cluster_lines(found.cluster) if found.cluster else []
+    lines += [
+        f" Managers: {found.managers}",
+        f" Nodes: {found.nodes}",
+        *([f" User: {found.user.name}"] if found.user is not None else []),
+        f" Services: {found.services}",
+        f" Tasks: {found.tasks}",
+        f"  Running: {found.tasks_running}",
+        f" Node Address: {found.node_addr}",
+        " Manager Addresses:",
+        *(f"  {address}" for address in found.manager_addresses),
+    ]
+    if node is not None:
+        description = node.description
+        lines += [
+            f"Kernel Version: {description.kernel}",
+            f"Operating System: {description.os_name}",
+            "OSType: linux",
+            f"Architecture: {description.platform.architecture}",
+            f"Cgroup: {description.cgroup}",
+            f"CPUs: {description.resources.nano_cpus // 1_000_000_000}",
+            f"Total Memory: {human.binary_size(description.resources.memory)}",
+            f"Name: {description.hostname}",
+        ]
+    lines += [f"State Dir: {found.state_dir}", f"Run Dir: {found.run_dir}"]
+    return "\n".join(lines) + "\n"
+
+
+def _cluster_lines(cluster: Cluster) -> list[str]:
+    spec = cluster.spec
+    return [
+        f" ClusterID: {cluster.id}",
+        f" Default Address Pool: {' '.join(spec.default_address_pool)}",
+        f" SubnetSize: {spec.subnet_size}",
+        f" Data Path Port: {spec.data_path_port}",
+        " Orchestration:",
+        f"  Task History Retention Limit: {spec.task_history_limit}",
+        f"  Rebalance: {spec.rebalance}",
+        " Dispatcher:",
+        f"  Heartbeat Period: {human.duration(spec.heartbeat_period)}",
+        " CA Configuration:",
+        f"  Expiry Duration: {human.duration(spec.node_cert_expiry)}",
+        *(["  External CAs:"] if spec.external_cas else []),
+        *(f"    {ca.protocol}: {ca.url}" for ca in spec.external_cas),
+        f" Root Rotation In Progress: {'true' if cluster.root_ca.rotation is not None else 'false'}",
+        f" Autolock Managers: {'true' if spec.autolock else 'false'}",
+    ]
+
+
+_VERSION = """Client:
+ Version:           {{.Client.Version}}
+ Python version:    {{.Client.PythonVersion}}
+ OS/Arch:           {{.Client.Os}}/{{.Client.Arch}}
+ Context:           {{.Client.Context}}
+{{- if .Server}}
+
+Server:
+ Manager:
+  Version:          {{.Server.Version}}
+ etcd:
+  Version:          {{.Server.RaftVersion}}
+{{- end}}"""
+
+
+@click.command(cls=GoCommand)
+@click.option("-f", "--format", default="", metavar="FORMAT", help="json, yaml or a Go template.")
+def version(format: str) -> None:
+    """Show the version information of the program and of the manager."""
+    from cli import context_store
+    from pyswarm.validation.constraints import normal_architecture
+
+    app = current_app()
+    client = {
+        "Version": __version__,
+        "DefaultAPIVersion": "1.50",
+        "ApiVersion": "1.50",
+        "PythonVersion": platform.python_version(),
+        "Os": "linux",
+        "Arch": normal_architecture(platform.machine()),
+        "Context": app.context or context_store.current(),
+    }
+    server, error = _server(app)
+    data = Struct({"Client": Struct(client), "Server": Struct(server) if server else None})
+    if format in ("json", "yaml"):
+        click.echo(inspected([data], format), nl=False)
+    else:
+        click.echo(executed(parsed(format or _VERSION), data))
+    if error is not None:
+        raise error
+
+
+def _server(app: App) -> tuple[Mapping[str, Any] | None, PyswarmError | None]:
+    try:
+        found = app.run(lambda client: client.info())
+    except PyswarmError as error:
+        return None, error
+    return {
+        "Version": found.version,
+        "ApiVersion": "1.50",
+        "RaftVersion": found.raft_version,
+        "Os": "linux",
+    }, None

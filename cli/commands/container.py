@@ -1,0 +1,215 @@
+"""`pyswarm stats`, `pyswarm kill` and `pyswarm container`: the cluster's containers by docker's names.
+
+A container is a task, so what starts, ends or changes one is its service: those commands are refused with the
+service's command that does it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import sys
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, format_option
+from cli.commands.completion import complete
+from cli.compose.state import Container
+from cli.compose.stats import CLEAR, LAYOUT, PAUSE, Shares, figures_row
+from cli.lazy import Entry, GoCommand, LazyGroup, refused
+from cli.output import inspection
+from cli.output.table import formatted
+from pyswarm.api.node_commands import Changes, Kill, Pause, Top
+from pyswarm.logs.lines import find
+from pyswarm.objects import Task, TaskState
+from pyswarm.remote import node_client
+from pyswarm.remote.terminal_session import running_task
+from pyswarm.status.container_state import state
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+REFUSED: Mapping[str, str] = {
+    "attach": "see what it says with `pyswarm logs -f`, and go inside with `pyswarm exec -it`",
+    "commit": "build images with `pyswarm image build`",
+    "create": "use `pyswarm service create`",
+    "prune": "ended containers go by themselves: see `pyswarm swarm update --task-history-limit`",
+    "restart": "use `pyswarm service update --force`",
+    "rm": "use `pyswarm service rm`",
+    "run": "use `pyswarm service create`, or `pyswarm compose run` for a command on this node",
+    "start": "use `pyswarm service scale`",
+    "stop": "use `pyswarm service scale SERVICE=0`; `pyswarm kill` sends a signal",
+    "update": "use `pyswarm service update`",
+}
+"""docker's commands that change a container without its service's knowing."""
+ELSEWHERE: Mapping[str, str] = {
+    "cp": "use `pyswarm compose cp`, or `pyswarm exec TASK tar -c PATH`",
+    "export": "use `pyswarm exec TASK tar -c PATH`, or `pyswarm image save` for the image",
+    "port": "see the ports in `pyswarm ps` and `pyswarm service ls`",
+    "rename": "a container is called by its service and slot",
+    "wait": "give a service `--mode replicated-job`: `pyswarm service create` waits until it is complete",
+}
+"""docker's commands that ask for what others here tell."""
+
+
+@click.group(
+    cls=LazyGroup,
+    entries={
+        "diff": Entry("cli.commands.container:diff", "Inspect changes to files on a container's filesystem"),
+        "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task"),
+        "inspect": Entry(
+            "cli.commands.inspect_any:inspect_container", "Display detailed information on containers"
+        ),
+        "kill": Entry("cli.commands.container:kill", "Send a signal to containers"),
+        "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
+        "ls": Entry("cli.commands.task:ps", "List the cluster's containers"),
+        "pause": Entry("cli.commands.container:pause", "Pause all processes within containers"),
+        "stats": Entry("cli.commands.container:stats", "Display what containers use"),
+        "top": Entry("cli.commands.container:top", "Display the running processes of a container"),
+        "unpause": Entry("cli.commands.container:unpause", "Unpause all processes within containers"),
+    },
+    aliases={"ps": "ls"},
+)
+def container() -> None:
+    """Look into the cluster's containers, which are its tasks."""
+
+
+for _name, _why in REFUSED.items():
+    container.add_command(refused(_name, f"a container belongs to its service: {_why}"))
+for _name, _why in ELSEWHERE.items():
+    container.add_command(refused(_name, _why))
+
+
+_containers = click.argument(
+    "names", nargs=-1, required=True, metavar="TASK|SERVICE[.N]...", shell_complete=complete("task")
+)
+
+
+@click.command(cls=GoCommand)
+@_containers
+@click.option("-s", "--signal", default="SIGKILL", show_default=True, help="Signal to send (name or number).")
+@connected
+async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
+    """Send a signal to the main process of containers; what ends by it is started anew as its service says."""
+
+    async def one(ref: str) -> None:
+        task = await running_task(client, ref)
+        await node_client.ask(client, Kill(task=task.id, signal=signal), node=task.node_id)
+
+    await inspection.remove_each(names, one)
+
+
+@click.command(cls=GoCommand)
+@_containers
+@connected
+async def pause(client: Client, names: tuple[str, ...]) -> None:
+    """Pause all processes within containers. Their service goes on counting them as running."""
+    await _paused(client, names, True)
+
+
+@click.command(cls=GoCommand)
+@_containers
+@connected
+async def unpause(client: Client, names: tuple[str, ...]) -> None:
+    """Unpause all processes within containers."""
+    await _paused(client, names, False)
+
+
+async def _paused(client: Client, names: Sequence[str], paused: bool) -> None:
+    async def one(ref: str) -> None:
+        task = await running_task(client, ref)
+        await node_client.ask(client, Pause(task=task.id, paused=paused), node=task.node_id)
+
+    await inspection.remove_each(names, one)
+
+
+@click.command(cls=GoCommand)
+@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@connected
+async def diff(client: Client, name: str) -> None:
+    """Inspect changes to files or directories on a container's filesystem: A added, C changed, D deleted."""
+    task = await running_task(client, name)
+    for change in await node_client.ask(client, Changes(task=task.id), node=task.node_id):
+        click.echo(f"{'CAD'[change['Kind']]} {change['Path']}")
+
+
+@click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})
+@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
+@connected
+async def top(client: Client, name: str, options: tuple[str, ...]) -> None:
+    """Display the running processes of a container, as its node's ps shows them."""
+    click.echo(await processes(client, await running_task(client, name), shlex.join(options)))
+
+
+async def processes(client: Client, task: Task, options: str = "") -> str:
+    """The table of a container's processes."""
+    found = await node_client.ask(client, Top(task=task.id, args=options or "-ef"), node=task.node_id)
+    rows: list[list[str]] = [found["titles"], *found["rows"]]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    lines = ("   ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    return "\n".join(lines)
+
+
+@click.command(cls=GoCommand)
+@click.argument("names", nargs=-1, metavar="[TASK|SERVICE...]", shell_complete=complete("task"))
+@click.option(
+    "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
+)
+@format_option
+@click.option("--no-stream", is_flag=True, help="Disable streaming stats and only pull the first result.")
+@click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
+@connected
+async def stats(
+    client: Client,
+    names: tuple[str, ...],
+    everything: bool,
+    format: str,
+    no_stream: bool,
+    no_trunc: bool,
+) -> None:
+    """Display what containers use of their nodes, the busiest first, live until it is interrupted."""
+    shares = Shares()
+    machines = {each.id: each.description for each in await client.nodes()}
+    layout = LAYOUT
+    if len(machines) > 1:
+        layout = LAYOUT.showing(
+            "Name", "Node", *(each for each in LAYOUT.columns if each not in ("ID", "Name"))
+        )
+    while True:
+        found = [each for each in await _tasks(client, names) if everything or state(each) == "running"]
+        tasks = {each.id: each for each in found}
+        figures = {each.task_id: each for each in await client.stats(list(tasks))}
+        busy = {
+            id: shares.share(use, tasks[id].status.started_at) for id, use in figures.items() if id in tasks
+        }
+        shown = [
+            figures_row(
+                Container(name=each.name, service=each.service_name, task=each),
+                figures.get(each.id),
+                busy.get(each.id, 0.0),
+                machines[each.node_id].resources.memory if each.node_id in machines else 0,
+                no_trunc,
+                machines[each.node_id].hostname if each.node_id in machines else each.node_id,
+            )
+            for each in sorted(found, key=lambda each: -busy.get(each.id, 0.0))
+        ]
+        live = not no_stream and sys.stdout.isatty()
+        click.echo((CLEAR if live else "") + formatted(shown, layout, format), nl=False)
+        if no_stream:
+            return
+        await asyncio.sleep(PAUSE)
+
+
+async def _tasks(client: Client, names: Sequence[str]) -> list[Task]:
+    """The tasks with a container that are named, or all."""
+    found: dict[str, Task] = {}
+    for name in names:
+        service, task = await find(client, name)
+        tasks = [task] if task else await client.tasks([("service", service.id)]) if service else []
+        found |= {each.id: each for each in tasks}
+    chosen = found.values() if names else await client.tasks()
+    ordered = sorted(chosen, key=lambda each: (each.service_name, each.slot, each.node_id, each.id))
+    return [each for each in ordered if each.status.container_id and each.status.state >= TaskState.STARTING]

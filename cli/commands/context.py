@@ -1,0 +1,228 @@
+"""`pyswarm context`: create, update, export, import, ls, use, inspect, show, rm."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli import context_store
+from cli.app import connected, current_app, format_option, inspect_format_option, quiet_option
+from cli.lazy import LazyGroup, option_set
+from cli.output.inspection import Failures
+from cli.output.table import Layout, formatted, inspected, row
+from cli.parsing.values import pairs
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.errors import Invalid
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+LAYOUT = Layout(
+    columns=("Name", "Description", "DockerEndpoint", "Error"),
+    others=("Endpoint", "Current"),
+    headers={"DockerEndpoint": "PYSWARM ENDPOINT", "Endpoint": "PYSWARM ENDPOINT"},
+    quiet="Name",
+)
+
+
+@click.group(cls=LazyGroup)
+def context() -> None:
+    """Manage connections to clusters."""
+
+
+_FILE = click.Path(exists=True, dir_okay=False)
+_endpoint_options = option_set(
+    click.option("--description", help="Description of the context."),
+    click.option("--host", default="", help="Manager's API: tcp://host:2378[,host:2378...]."),
+    click.option("--ca", type=_FILE, help="PEM file of the cluster's CA."),
+    click.option("--cert", type=_FILE, help="PEM file of the client certificate."),
+    click.option("--key", type=_FILE, help="PEM file of the certificate's key."),
+    click.option(
+        "--docker",
+        "endpoint",
+        default="",
+        metavar="KEY=VALUE,...",
+        help="host=,ca=,cert=,key= in one word.",
+    ),
+)
+"""The options that say where a context leads."""
+
+
+def _stored(
+    name: str, description: str | None, base: str, endpoint: str, **given: str | None
+) -> context_store.Stored:
+    """The context that the options describe, with the rest as in the context `base` ("" for none). Raises Invalid
+    for what is missing."""
+    words = pairs(endpoint.split(",")) if endpoint else {}
+    found = {word: value or words.get(word, "") for word, value in given.items()}
+    known = context_store.stored(base) if base else None
+    missing = [f"--{word}" for word, value in found.items() if not value] if known is None else []
+    if missing:
+        raise Invalid(
+            f"a context needs {', '.join(missing)}: run `pyswarm context export {name}` on a manager, and "
+            f"`pyswarm context import {name} FILE` here"
+        )
+    host = found["host"] or (known.context.host if known else "")
+    if not host.startswith("tcp://"):
+        raise Invalid(f"invalid host {host!r}: write tcp://address:port")
+    if description is None:
+        description = known.context.description if known else ""
+
+    def part(word: str, old: bytes) -> bytes:
+        return Path(found[word]).read_bytes() if found[word] else old
+
+    old = known or context_store.Stored(context_store.Context(name, host), b"", b"", b"")
+    return context_store.Stored(
+        context_store.Context(name, host, description),
+        part("ca", old.ca),
+        part("cert", old.cert),
+        part("key", old.key),
+    )
+
+
+@context.command()
+@click.argument("name", metavar="CONTEXT")
+@_endpoint_options
+@click.option(
+    "--from", "base", default="", metavar="CONTEXT", help="Take what is not said from this context."
+)
+def create(name: str, base: str, **options: Any) -> None:
+    """Create a context from a manager's address and a client certificate."""
+    context_store.create(_stored(name, base=base, **options))
+    click.echo(name)
+    click.echo(f'Successfully created context "{name}"', err=True)
+
+
+@context.command()
+@click.argument("name", metavar="CONTEXT")
+@_endpoint_options
+def update(name: str, **options: Any) -> None:
+    """Update a context: its description, address or certificate."""
+    context_store.update(_stored(name, base=name, **options))
+    click.echo(name)
+    click.echo(f'Successfully updated context "{name}"', err=True)
+
+
+@context.command("export")
+@click.argument("name", metavar="CONTEXT")
+@click.argument("file", metavar="[FILE|-]", default="")
+@click.option("--user", default="", metavar="USER", help="Whose it is: see `pyswarm user`.")
+@connected
+async def export(client: Client, name: str, file: str, user: str) -> None:
+    """Give somebody access to this cluster from another machine: a file with a client certificate of its own,
+    to be read there with `pyswarm context import`. Whoever has the file can do what the user may; one without a user
+    can do everything."""
+    from pyswarm.transport import pki
+
+    key = pki.new_key()
+    answer = await client.issue_client(name, pki.create_request(key, name).decode(), user)
+    host = "tcp://" + ",".join(answer.managers)
+    made = context_store.Stored(
+        context_store.Context(name, host), answer.ca.encode(), answer.cert.encode(), key
+    )
+    data = context_store.packed(made)
+    if file == "-":
+        sys.stdout.buffer.write(data)
+        return
+    target = Path(file or f"{name}.pyswarmcontext")
+    context_store.write_new(target, data)
+    click.echo(f'Written file "{target}"', err=True)
+
+
+@context.command("import")
+@click.argument("name", metavar="CONTEXT")
+@click.argument("file", metavar="FILE|-")
+def import_context(name: str, file: str) -> None:
+    """Create a context from a file that `pyswarm context export` made on a manager."""
+    data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+    found = context_store.unpacked(data)
+    context_store.create(replace(found, context=replace(found.context, name=name)))
+    click.echo(name)
+    click.echo(f'Successfully imported context "{name}"', err=True)
+
+
+def _endpoint(name: str) -> tuple[str, str]:
+    """(description, endpoint) of a context."""
+    if name == context_store.DEFAULT:
+        return "The manager on this machine", f"unix://{current_app().socket}"
+    found = context_store.load(name)
+    return found.description, found.host
+
+
+@context.command("ls")
+@format_option
+@quiet_option("Only show context names.")
+def list_contexts(format: str, quiet: bool) -> None:
+    """List contexts."""
+    used = current_app().context or context_store.current()
+    rows: list[Struct] = []
+    for name in context_store.names():
+        description, host = _endpoint(name)
+        shown = f"{name} *" if name == used and not format and not quiet else name
+        rows.append(
+            row(
+                Name=shown,
+                Description=description,
+                DockerEndpoint=host,
+                Endpoint=host,
+                Error="",
+                Current=name == used,
+            )
+        )
+    click.echo(formatted(rows, LAYOUT, format, quiet), nl=False)
+
+
+@context.command()
+@click.argument("name", metavar="CONTEXT")
+def use(name: str) -> None:
+    """Set the current context."""
+    context_store.use(name)
+    click.echo(name)
+    click.echo(f'Current context is now "{name}"', err=True)
+
+
+@context.command()
+def show() -> None:
+    """Print the name of the current context."""
+    click.echo(current_app().context or context_store.current())
+
+
+@context.command()
+@click.argument("names", nargs=-1, metavar="[CONTEXT...]")
+@inspect_format_option
+def inspect(names: tuple[str, ...], format: str) -> None:
+    """Display detailed information on one or more contexts."""
+    shown: list[Struct] = []
+    for name in names or (context_store.current(),):
+        description, host = _endpoint(name)
+        place = (
+            str(context_store.home() / "contexts" / name) if name != context_store.DEFAULT else "<IN MEMORY>"
+        )
+        shown.append(
+            Struct(
+                {
+                    "Name": name,
+                    "Metadata": {"Description": description},
+                    "Endpoints": {"pyswarm": {"Host": host, "SkipTLSVerify": False}},
+                    "Storage": {"Path": place},
+                }
+            )
+        )
+    click.echo(inspected(shown, format), nl=False)
+
+
+@context.command("rm")
+@click.argument("names", nargs=-1, required=True, metavar="CONTEXT...")
+@click.option("-f", "--force", is_flag=True, help="Force the removal of a context in use.")
+def remove(names: tuple[str, ...], force: bool) -> None:
+    """Remove one or more contexts."""
+    failures = Failures()
+    for name in names:
+        with failures.kept():
+            context_store.remove(name, force=force)
+            click.echo(name)
+    failures.finish()

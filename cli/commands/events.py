@@ -1,0 +1,102 @@
+"""`pyswarm events`: what changes in the cluster, as it happens."""
+
+from __future__ import annotations
+
+from contextlib import aclosing
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, current_app, filter_option
+from cli.lazy import GoCommand
+from cli.output.table import executed, parsed
+from cli.parsing import values
+from pyswarm.api import EventMessage
+from pyswarm.clock import rfc3339, rfc3339_nanos
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.docker.time_parsing import moment
+from pyswarm.status.volume_state import copied_at, failing, on_its_way
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+def told(event: EventMessage) -> dict[str, str]:
+    """Whose event it is, who asked for it, and how that is now; of a task that has ended, how."""
+    found = {"name": event.name, "by": event.by}
+    task, node, service = event.object.task, event.object.node, event.object.service
+    if node is not None:
+        found |= {"state": node.status.state.name.lower(), "availability": node.spec.availability}
+        found |= {
+            "role": node.spec.role,
+            "findings": " ".join(each.check for each in node.description.findings),
+        }
+    if service is not None:
+        found["image"] = service.spec.task.container.image
+        if service.spec.mode.kind == "replicated":
+            found["replicas"] = str(service.spec.mode.replicas)
+        if service.update_status is not None:
+            found["updatestate"] = service.update_status.state
+    if (volume := event.object.volume) is not None:
+        moments = {"copy": copied_at(volume), "backup": volume.backups.at, "startedFrom": volume.started_from}
+        found |= {
+            "node": volume.node_id,
+            "error": "; ".join(failing(volume).values()),
+            "lastMove": volume.trouble,
+        }
+        found |= {key: rfc3339(int(at)) for key, at in moments.items() if at}
+        if volume.move is not None:
+            found |= {on_its_way(volume): volume.move.phase, "to": volume.move.to}
+    if task is not None:
+        status = task.status
+        found |= {"state": status.state.name.lower(), "node": task.node_id, "error": status.err}
+        if status.exit_code is not None:
+            found["exitCode"] = str(status.exit_code)
+    return {key: value for key, value in found.items() if value}
+
+
+def struct(event: EventMessage) -> Struct:
+    """An event as the Engine API shows it."""
+    nanos = round(event.time * 1_000_000_000)
+    attributes = told(event)
+    return Struct(
+        {
+            "Type": event.kind,
+            "Action": event.action,
+            "Actor": Struct({"ID": event.id, "Attributes": attributes}),
+            "scope": "swarm",
+            "time": int(event.time),
+            "timeNano": nanos,
+        },
+        {"ID": event.id, "Scope": "swarm", "Time": int(event.time), "TimeNano": nanos},
+        "events.Message",
+    )
+
+
+def line(event: EventMessage) -> str:
+    """An event as docker prints it without --format."""
+    more = ", ".join(f"{key}={value}" for key, value in told(event).items())
+    name = f" ({more})" if more else ""
+    stamp = rfc3339_nanos(round(event.time * 1_000_000_000))
+    return f"{stamp} {event.kind} {event.action} {event.id}{name}"
+
+
+@click.command(cls=GoCommand)
+@filter_option
+@click.option("--format", default="", metavar="FORMAT", help="json or a Go template.")
+@click.option("--since", default="", help="Not before this time; kept events only.")
+@click.option("--until", default="", help="Stop at this time.")
+@connected
+async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
+    """Get real time events from the cluster."""
+    from pyswarm.client import ending
+
+    app = current_app()
+    template = parsed("{{json .}}" if format == "json" else format) if format else None
+    now = app.now()
+    first, last = moment(since, now), moment(until, now)
+    coming = client.events(values.filters(filters), after=1 if first else 0, marked=True)
+    async with aclosing(ending(coming, last, app.now, past=bool(first), marked=True)) as told:
+        async for event in told:
+            if first <= event.time <= (last or event.time):
+                click.echo(executed(template, struct(event)) if template else line(event))

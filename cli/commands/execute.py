@@ -1,0 +1,203 @@
+"""`pyswarm exec`: a command in a running task, on whichever node it is."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import io
+import os
+import shutil
+import signal
+import sys
+import termios
+import threading
+import tty
+from collections.abc import AsyncIterator, Generator, Sequence
+from dataclasses import replace
+from typing import IO, TYPE_CHECKING
+
+import click
+
+from cli.app import App, current_app
+from cli.commands.completion import complete
+from cli.lazy import GoCommand
+from cli.parsing import values
+from cli.signals import handling
+from pyswarm.api import ExecInputMessage, ExecStart
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
+from pyswarm.remote.terminal_session import running_task
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command(
+    "exec",
+    cls=GoCommand,
+    context_settings={"allow_interspersed_args": False, "ignore_unknown_options": False},
+)
+@click.option("-d", "--detach", is_flag=True, help="Detached mode: run command in the background.")
+@click.option(
+    "--detach-keys",
+    default=DETACH_KEYS,
+    show_default=True,
+    metavar="KEYS",
+    help="Keys that leave a command with -it to itself.",
+)
+@click.option("-e", "--env", multiple=True, help="Set environment variables.")
+@click.option("--env-file", multiple=True, help="Read in a file of environment variables.")
+@click.option("-i", "--interactive", is_flag=True, help="Keep STDIN open even if not attached.")
+@click.option("--privileged", is_flag=True, help="Give extended privileges to the command.")
+@click.option("-t", "--tty", is_flag=True, help="Allocate a pseudo-TTY.")
+@click.option("-u", "--user", default="", help="Username or UID (format: <name|uid>[:<group|gid>]).")
+@click.option("-w", "--workdir", default="", help="Working directory inside the container.")
+@click.argument("name", metavar="TASK|SERVICE[.N]", shell_complete=complete("task"))
+@click.argument("argv", nargs=-1, required=True, type=click.UNPROCESSED, metavar="COMMAND [ARG]...")
+@click.pass_context
+def exec_command(
+    ctx: click.Context,
+    detach: bool,
+    detach_keys: str,
+    env: tuple[str, ...],
+    env_file: tuple[str, ...],
+    interactive: bool,
+    privileged: bool,
+    tty: bool,
+    user: str,
+    workdir: str,
+    name: str,
+    argv: tuple[str, ...],
+) -> None:
+    """Execute a command in a running task.
+
+    SERVICE.N is the service's N-th task; SERVICE alone is one of those that run.
+    """
+    if tty and not detach and not sys.stdin.isatty():
+        raise Invalid("the input device is not a TTY: leave out -t")
+    app: App = current_app()
+    keys = Keys(detach_keys)
+
+    async def work(client: Client) -> int:
+        task = await running_task(client, name)
+        start = ExecStart(
+            task=task.id,
+            argv=argv,
+            env=values.environment(env, env_file, os.environ),
+            user=user,
+            working_dir=workdir,
+            tty=tty,
+            stdin=interactive and not detach,
+            privileged=privileged,
+        )
+        return await attach(client, start, keys, detach=detach)
+
+    ctx.exit(app.run(work))
+
+
+@contextlib.contextmanager
+def _raw(enabled: bool) -> Generator[None]:
+    """The terminal without echo and line editing, as it was afterwards."""
+    if not enabled:
+        yield
+        return
+    before = termios.tcgetattr(0)
+    try:
+        tty.setraw(0, termios.TCSANOW)  # the default would throw away what was typed ahead
+        yield
+    finally:
+        termios.tcsetattr(0, termios.TCSADRAIN, before)
+
+
+async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, detach: bool = False) -> int:
+    """Run the command with this process's streams; returns its exit code. With `detach`, or when the `keys` are
+    typed on a terminal, it is left to itself."""
+    if start.tty:
+        size = shutil.get_terminal_size()
+        start = replace(start, rows=size.lines, cols=size.columns)
+    queue: asyncio.Queue[ExecInputMessage] = asyncio.Queue(64)
+    loop = asyncio.get_running_loop()
+    if detach:
+        queue.put_nowait(ExecInputMessage(kind="detach"))
+    if start.stdin:
+        typed = (keys or Keys(DETACH_KEYS)) if start.tty else None
+        threading.Thread(target=_pump, args=(loop, queue, typed), daemon=True).start()
+    resizes = (signal.SIGWINCH,) if start.tty else ()
+    with handling(resizes, lambda _: _resize(queue)), _raw(start.tty and start.stdin):
+        code = await _run(client, _inputs(start, queue), sys.stdout.buffer, sys.stderr.buffer)
+    if keys is not None and keys.complete:
+        raise Conflict("read escape sequence: the command goes on without you")
+    return code
+
+
+async def _run(
+    client: Client, inputs: AsyncIterator[ExecInputMessage], out: IO[bytes], err: IO[bytes]
+) -> int:
+    """Write what a command says, as it comes; returns its exit code."""
+    async with contextlib.aclosing(client.exec(inputs)) as messages:
+        async for message in messages:
+            if message.kind == "exit":
+                return int(message.data or b"0")
+            stream = err if message.kind == "stderr" else out
+            stream.write(message.data)
+            stream.flush()
+    return 0
+
+
+async def _inputs(
+    start: ExecStart, queue: asyncio.Queue[ExecInputMessage]
+) -> AsyncIterator[ExecInputMessage]:
+    yield ExecInputMessage(start=start, kind="start")
+    while True:
+        yield await queue.get()
+
+
+def _pump(loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage], keys: Keys | None) -> None:
+    """Standard input into the queue, from a thread of its own: a regular file cannot be waited for."""
+
+    def put(message: ExecInputMessage) -> None:
+        asyncio.run_coroutine_threadsafe(queue.put(message), loop).result()
+
+    with contextlib.suppress(RuntimeError):
+        while data := os.read(0, 32 * 1024):
+            data = keys.passed(data) if keys is not None else data
+            if data:
+                put(ExecInputMessage(kind="stdin", data=data))
+            if keys is not None and keys.complete:
+                put(ExecInputMessage(kind="detach"))
+                return
+        put(ExecInputMessage(kind="eof"))
+
+
+def _resize(queue: asyncio.Queue[ExecInputMessage]) -> None:
+    size = shutil.get_terminal_size()
+    message = ExecInputMessage(kind="resize", data=f"{size.lines}x{size.columns}".encode())
+    with contextlib.suppress(asyncio.QueueFull):
+        queue.put_nowait(message)
+
+
+CHUNK = 64 * 1024
+
+
+async def output(
+    client: Client,
+    task: str,
+    argv: Sequence[str],
+    *,
+    stdin: IO[bytes] | None = None,
+    sink: IO[bytes] | None = None,
+) -> tuple[int, bytes, bytes]:
+    """Run a command in a task; (exit code, output, errors). With `sink` the output goes there."""
+    start = ExecStart(task=task, argv=tuple(argv), stdin=stdin is not None)
+    out, err = io.BytesIO(), io.BytesIO()
+    code = await _run(client, _fed(start, stdin), sink or out, err)
+    return code, out.getvalue(), err.getvalue()
+
+
+async def _fed(start: ExecStart, stdin: IO[bytes] | None) -> AsyncIterator[ExecInputMessage]:
+    yield ExecInputMessage(start=start, kind="start")
+    if stdin is not None:
+        while data := stdin.read(CHUNK):
+            yield ExecInputMessage(kind="stdin", data=data)
+        yield ExecInputMessage(kind="eof")
+    await asyncio.Event().wait()

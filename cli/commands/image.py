@@ -1,0 +1,494 @@
+"""`pyswarm image`: ls, pull, push, build, tag, inspect, rm, prune, on one node or on all; see image_files too."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli import credentials, pruning
+from cli.app import (
+    connected,
+    current_app,
+    filter_option,
+    format_option,
+    inspect_format_option,
+    looking,
+    no_trunc_option,
+    prune_filter_option,
+    quiet_option,
+)
+from cli.builds.submit import build_on
+from cli.commands.completion import complete, complete_images
+from cli.lazy import Entry, LazyGroup, needless_option, refused_option
+from cli.output import inspection
+from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from cli.parsing.service_flags import BYTES
+from engine_api import structs
+from pyswarm.api.node_commands import (
+    Answer,
+    BuildImage,
+    BuildSecret,
+    InspectImage,
+    ListImages,
+    NodeRequest,
+    PruneImages,
+    PullImage,
+    PushImage,
+    RemoveImages,
+    TagImage,
+    build_secret,
+)
+from pyswarm.clock import rfc3339
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Struct, Time
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.references import parse
+from pyswarm.remote import node_client
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+LAYOUT = Layout(
+    columns=("Repository", "Tag", "ID", "CreatedSince", "Size"),
+    others=("Digest", "CreatedAt", "Containers", "VirtualSize", "SharedSize", "UniqueSize", "Node"),
+    headers={"ID": "IMAGE ID", "CreatedSince": "CREATED", "VirtualSize": "SIZE"},
+)
+DIGEST_LAYOUT = LAYOUT.showing("Repository", "Tag", "Digest", "ID", "CreatedSince", "Size")
+
+node_option = click.option(
+    "--node", default="", shell_complete=complete("node"), help="Node (default: the manager's own)."
+)
+all_nodes_option = click.option("--all-nodes", is_flag=True, help="On every node.")
+
+
+@click.group(
+    cls=LazyGroup,
+    entries={
+        "import": Entry(
+            "cli.commands.image_files:take", "Import the contents from a tarball to create an image"
+        ),
+        "history": Entry("cli.commands.image_files:history", "Show the history of an image"),
+        "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin"),
+        "save": Entry("cli.commands.image_files:save", "Save images to a tar archive"),
+    },
+)
+def image() -> None:
+    """Manage the images of the nodes."""
+
+
+UNUSED = "all images without at least one container associated to them"
+DANGLING = "all dangling images"
+ONE_PLATFORM = "a node keeps an image for its own platform"
+
+
+async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str, str]]:
+    """(id, name to show) of the nodes that are meant; the name is "" when there is but one."""
+    if all_nodes and node:
+        raise Invalid("--node and --all-nodes exclude each other")
+    if not all_nodes:
+        return [(await node_client.chosen(client, node), "")]
+    return [(each.id, each.description.hostname) for each in await node_client.ready(client)]
+
+
+async def _on_each(
+    client: Client, where: Sequence[tuple[str, str]], asked: NodeRequest[Answer]
+) -> list[Answer]:
+    """The answers of the nodes, one after the other; errors are raised together at the end."""
+    answers: list[Answer] = []
+    failures = inspection.Failures()
+    for each, name in where:
+        with failures.kept(f"node {name}" if name else ""):
+            answers.append(await node_client.ask(client, asked, node=each, say=_speaker(name)))
+    failures.finish()
+    return answers
+
+
+def _speaker(name: str) -> node_client.Say:
+    def say(text: str) -> None:
+        click.echo(f"{name}: {text}" if name else text, err=True)
+
+    return say
+
+
+# ------------------------------------------------------------------------------------------- looking
+
+
+def _split(reference: str) -> tuple[str, str]:
+    """(repository, tag) of a name, docker's <none> for what is missing."""
+    name, separator, tag = reference.rpartition(":")
+    return (name, tag) if separator and "/" not in tag else (reference, "<none>")
+
+
+def _names(summary: Mapping[str, Any]) -> list[tuple[str, str, str]]:
+    """(repository, tag, digest) of an image, a row each."""
+    digests = {each.partition("@")[0]: each.partition("@")[2] for each in summary.get("RepoDigests") or ()}
+    tags = [_split(each) for each in summary.get("RepoTags") or ()]
+    tagged = {name for name, _ in tags}
+    return [
+        *((name, tag, digests.get(name, "<none>")) for name, tag in tags),
+        *((name, "<none>", digest) for name, digest in digests.items() if name not in tagged),
+    ] or [("<none>", "<none>", "<none>")]
+
+
+def image_rows(found: Sequence[tuple[str, Mapping[str, Any]]], now: float, full: bool) -> list[Struct]:
+    """Rows of `image ls`, newest first. `found` pairs each image with the name of its node."""
+    ordered = sorted(found, key=lambda pair: (-pair[1].get("Created", 0), str(pair[1].get("Id")), pair[0]))
+    shown: list[Struct] = []
+    for node, summary in ordered:
+        identifier = str(summary.get("Id", ""))
+        size = human.decimal_size(summary.get("Size", 0))
+        for repository, tag, digest in _names(summary):
+            shown.append(
+                row(
+                    ID=identifier if full else human.short(identifier.removeprefix("sha256:")),
+                    Repository=repository,
+                    Tag=tag,
+                    Digest=digest,
+                    CreatedSince=human.ago(summary.get("Created", 0), now),
+                    CreatedAt=Time(rfc3339(summary.get("Created", 0))).shown(),
+                    Size=size,
+                    Containers=str(summary.get("Containers", "N/A")),
+                    VirtualSize=size,
+                    SharedSize="N/A",
+                    UniqueSize="N/A",
+                    Node=node,
+                )
+            )
+    return shown
+
+
+@image.command("ls")
+@click.argument("repository", required=False, default="", metavar="[REPOSITORY[:TAG]]")
+@click.option("-a", "--all", "everything", is_flag=True, help="Show intermediate images too.")
+@click.option("--digests", is_flag=True, help="Show digests.")
+@filter_option
+@format_option
+@no_trunc_option
+@quiet_option("Only show image IDs.")
+@refused_option("--tree", why=ONE_PLATFORM, flag=True)
+@node_option
+@all_nodes_option
+@looking
+async def list_images(
+    client: Client,
+    repository: str,
+    everything: bool,
+    digests: bool,
+    filters: tuple[str, ...],
+    format: str,
+    no_trunc: bool,
+    quiet: bool,
+    node: str,
+    all_nodes: bool,
+) -> None:
+    """List images."""
+    app = current_app()
+    pairs = values.filters(filters)
+    if repository:
+        pairs.append(("reference", repository))
+    where = await targets(client, node, all_nodes)
+    answers = await _on_each(client, where, ListImages(all=everything))
+    found = [
+        (name, summary)
+        for (_, name), answer in zip(where, answers, strict=True)
+        for summary in structs.select_images(answer, pairs, app.now())
+    ]
+    shown = image_rows(found, app.now(), no_trunc)
+    if quiet:
+        shown = list({each["ID"]: each for each in shown}.values())
+    layout = DIGEST_LAYOUT if digests else LAYOUT
+    if all_nodes:
+        layout = layout.showing("Node", *layout.columns)
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
+
+
+@image.command()
+@click.argument("names", nargs=-1, required=True, metavar="IMAGE...", shell_complete=complete_images())
+@inspect_format_option
+@refused_option("--platform", why=ONE_PLATFORM)
+@node_option
+@connected
+async def inspect(client: Client, names: tuple[str, ...], format: str, node: str) -> None:
+    """Display detailed information on one or more images."""
+    target = await node_client.chosen(client, node)
+
+    async def fetch(ref: str) -> Struct:
+        return Struct(structs.image(await node_client.ask(client, InspectImage(name=ref), node=target)))
+
+    await inspection.inspect(names, fetch, lambda found: found, format, strict=True)
+
+
+# ------------------------------------------------------------------------------------------- changing
+
+
+@image.command()
+@click.argument("name", metavar="NAME[:TAG|@DIGEST]")
+@refused_option("-a", "--all-tags", why="pull the tags that you need, one by one", flag=True)
+@needless_option("--disable-content-trust")
+@click.option("--platform", default="", help="Platform of the image, where it has several (os/arch).")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
+@node_option
+@all_nodes_option
+@connected
+async def pull(client: Client, name: str, platform: str, quiet: bool, node: str, all_nodes: bool) -> None:
+    """Download an image from a registry."""
+    if values.tagged(name) != name:
+        click.echo("Using default tag: latest")
+    reference = values.tagged(name)
+    asked = PullImage(reference=reference, auth=credentials.registry_auth(reference), platform=platform)
+    where = await targets(client, node, all_nodes)
+    for target in where:
+        answer = (await _on_each(client, [target], asked))[0]
+        if not quiet:
+            click.echo(f"Digest: {answer['digest']}")
+            what = "Downloaded newer image" if answer.get("newer", True) else "Image is up to date"
+            click.echo(f"Status: {what} for {reference}")
+    click.echo(_domained(reference))
+
+
+def _domained(reference: str) -> str:
+    if parse(reference).explicit_domain:
+        return reference
+    return f"docker.io/{reference if '/' in reference else f'library/{reference}'}"
+
+
+@image.command()
+@click.argument("name", metavar="NAME[:TAG]", shell_complete=complete_images())
+@refused_option("-a", "--all-tags", why="push the tags one by one", flag=True)
+@needless_option("--disable-content-trust")
+@refused_option("--platform", why=ONE_PLATFORM)
+@click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
+@node_option
+@connected
+async def push(client: Client, name: str, quiet: bool, node: str) -> None:
+    """Upload an image to a registry."""
+    reference = values.tagged(name)
+    asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
+    target = await node_client.chosen(client, node)
+    answer = await node_client.ask(client, asked, node=target, say=_speaker(""))
+    if quiet:
+        click.echo(_domained(reference))
+    else:
+        click.echo(f"{reference.rpartition(':')[2]}: digest: {answer.get('digest', '')}")
+
+
+@image.command()
+@click.argument("source", metavar="SOURCE_IMAGE[:TAG]", shell_complete=complete_images())
+@click.argument("target", metavar="TARGET_IMAGE[:TAG]")
+@node_option
+@all_nodes_option
+@connected
+async def tag(client: Client, source: str, target: str, node: str, all_nodes: bool) -> None:
+    """Create a tag TARGET_IMAGE that refers to SOURCE_IMAGE."""
+    where = await targets(client, node, all_nodes)
+    await _on_each(client, where, TagImage(source=source, target=values.tagged(target)))
+
+
+@image.command("rm")
+@click.argument("names", nargs=-1, required=True, metavar="IMAGE...", shell_complete=complete_images())
+@click.option("-f", "--force", is_flag=True, help="Force removal of the image.")
+@click.option("--no-prune", is_flag=True, hidden=True)
+@refused_option("--platform", why=ONE_PLATFORM)
+@node_option
+@all_nodes_option
+@connected
+async def remove(
+    client: Client, names: tuple[str, ...], force: bool, no_prune: bool, node: str, all_nodes: bool
+) -> None:
+    """Remove one or more images."""
+    del no_prune
+    where = await targets(client, node, all_nodes)
+    failures = inspection.Failures()
+    for name in names:
+        with failures.kept(), suppress(NotFound) if force else nullcontext():
+            answers = await _on_each(client, where, RemoveImages(references=(name,), force=force))
+            for entry in (entry for answer in answers for entry in answer):
+                click.echo("\n".join(f"{word}: {what}" for word, what in entry.items()))
+    failures.finish()
+
+
+@image.command()
+@click.option(
+    "-a", "--all", "everything", is_flag=True, help="Remove all unused images, not just dangling ones."
+)
+@prune_filter_option
+@click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
+@node_option
+@all_nodes_option
+@connected
+async def prune(
+    client: Client,
+    everything: bool,
+    filters: tuple[str, ...],
+    force: bool,
+    node: str,
+    all_nodes: bool,
+) -> None:
+    """Remove unused images; what a task on the node uses is never removed."""
+    chosen = pruning.chosen(
+        [each for each in filters if not each.startswith("dangling=")], current_app().now()
+    )
+    everything = everything or "dangling=false" in filters
+    if not pruning.confirmed(f"{UNUSED if everything else DANGLING}.", force):
+        return
+    asked = await unused(client, everything, chosen)
+    answers = await _on_each(client, await targets(client, node, all_nodes), asked)
+    deleted = [name for answer in answers for name in answer.get("deleted") or ()]
+    pruning.tell("Images", [f"deleted: {name}" for name in deleted])
+    reclaimed = sum(int(answer.get("reclaimed") or 0) for answer in answers)
+    click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
+
+
+async def unused(client: Client, everything: bool, chosen: pruning.Chosen) -> PruneImages:
+    """What removes images that are not used: with `everything` those that have a name, too."""
+    return PruneImages(
+        all=everything,
+        before=chosen.before,
+        labels=tuple(chosen.labels),
+        without=tuple(chosen.without),
+        keep=tuple(await wanted_by_services(client)),
+    )
+
+
+async def wanted_by_services(client: Client) -> list[str]:
+    """Images that services may need again: after scaling up from nothing, and for going back to the previous
+    version."""
+    specs = [spec for each in await client.services() for spec in (each.spec, each.previous_spec) if spec]
+    return sorted({spec.task.container.image for spec in specs})
+
+
+# ------------------------------------------------------------------------------------------- building
+
+
+@image.command()
+@click.argument("path", metavar="PATH|URL|-")
+@click.option("--add-host", multiple=True, help="Add a custom host-to-IP mapping (host:ip).")
+@click.option("--build-arg", multiple=True, help="Set build-time variables.")
+@click.option("--build-context", multiple=True, help="Additional build contexts (name=path).")
+@click.option("--cache-from", multiple=True, help="Images to consider as cache sources.")
+@click.option("--cgroup-parent", default="", help="Parent cgroup of the RUN instructions.")
+@needless_option("--compress")
+@click.option("--cpu-period", default="", metavar="MICROSECONDS", help="Limit the CPU CFS period.")
+@click.option("--cpu-quota", default="", metavar="MICROSECONDS", help="Limit the CPU CFS quota.")
+@click.option("-c", "--cpu-shares", default="", metavar="WEIGHT", help="CPU shares.")
+@click.option(
+    "--cpuset-cpus", default="", metavar="CPUS", help="CPUs in which to allow execution (0-3, 0,1)."
+)
+@click.option("--cpuset-mems", default="", metavar="NODES", help="Memory nodes in which to allow execution.")
+@needless_option("--disable-content-trust")
+@click.option("-f", "--file", default="", help="Name of the Dockerfile (default: PATH/Dockerfile).")
+@needless_option("--force-rm")
+@click.option("--iidfile", type=click.Path(dir_okay=False), help="Write the image ID to the file.")
+@refused_option("--isolation", why="containers of Linux have one kind")
+@click.option("--label", multiple=True, help="Set metadata for an image.")
+@click.option("-m", "--memory", default="", metavar="BYTES", help="Memory limit.")
+@click.option(
+    "--memory-swap", default="", metavar="BYTES", help="Limit of memory and swap; -1 for unlimited swap."
+)
+@click.option("--network", default="default", help="Networking mode for RUN instructions.")
+@click.option("--no-cache", is_flag=True, help="Do not use cache when building the image.")
+@click.option("--platform", multiple=True, help="Set target platform for build.")
+@click.option("--pull", is_flag=True, help="Always attempt to pull all referenced images.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress the build output and print image ID on success.")
+@needless_option("--rm")
+@click.option("--security-opt", multiple=True, help="Security options.")
+@refused_option(
+    "--squash", why="layers are shared between images: use a stage of its own, and COPY", flag=True
+)
+@click.option(
+    "--secret", multiple=True, help="Secret to expose to the build (id=NAME,src=FILE|env=VARIABLE)."
+)
+@click.option("--shm-size", type=BYTES, default="0", help="Shared memory size for build containers.")
+@click.option("--ssh", multiple=True, help="SSH agent socket or keys to expose to the build.")
+@click.option("-t", "--tag", multiple=True, help="Name and optionally a tag (name:tag).")
+@click.option("--target", default="", help="Set the target build stage to build.")
+@click.option("--ulimit", multiple=True, help="Ulimit options.")
+@node_option
+@all_nodes_option
+@connected
+async def build(
+    client: Client,
+    path: str,
+    add_host: tuple[str, ...],
+    build_arg: tuple[str, ...],
+    build_context: tuple[str, ...],
+    cache_from: tuple[str, ...],
+    file: str,
+    iidfile: str | None,
+    label: tuple[str, ...],
+    network: str,
+    no_cache: bool,
+    platform: tuple[str, ...],
+    pull: bool,
+    quiet: bool,
+    secret: tuple[str, ...],
+    shm_size: int,
+    ssh: tuple[str, ...],
+    tag: tuple[str, ...],
+    target: str,
+    ulimit: tuple[str, ...],
+    node: str,
+    all_nodes: bool,
+    **limits: str | tuple[str, ...],
+) -> None:
+    """Build an image from a Dockerfile."""
+    asked = BuildImage(
+        context=path,
+        dockerfile=file,
+        tags=tuple(map(values.tagged, tag)),
+        args=build_args(build_arg),
+        additional_contexts=values.pairs(build_context),
+        cache_from=cache_from,
+        labels=values.pairs(label),
+        network=network,
+        no_cache=no_cache,
+        pull=pull,
+        target=target,
+        secrets=tuple(map(_secret, secret)),
+        ssh=ssh,
+        extra_hosts=add_host,
+        platforms=platform,
+        shm_size=shm_size,
+        ulimits=ulimit,
+        limits={flag.replace("_", "-"): value for flag, value in limits.items() if value},
+    )
+    for each, name in await targets(client, node, all_nodes):
+        answer = await build_on(client, asked, each, nodes_say(quiet, name))
+        click.echo(answer["id"])
+        if iidfile is not None:
+            Path(iidfile).write_text(f"sha256:{answer['id']}")
+
+
+def build_args(given: Sequence[str]) -> dict[str, str]:
+    """`NAME=VALUE`; for a bare NAME the value that it has here, and where it has none the Dockerfile's default."""
+    pairs = (each.partition("=") for each in given)
+    found = {name: value if equals else os.environ.get(name) for name, equals, value in pairs}
+    return {name: value for name, value in found.items() if value is not None}
+
+
+def nodes_say(quiet: bool, name: str = "") -> node_client.Say:
+    """Where lines of progress go: standard error, or nowhere."""
+    return (lambda text: None) if quiet else _speaker(name)
+
+
+def _secret(text: str) -> BuildSecret:
+    """`--secret id=NAME,src=FILE` or `id=NAME,env=VARIABLE`, with the secret's value."""
+    given = values.pairs(text.split(","))
+    name = given.get("id", "")
+    source, variable = given.get("src") or given.get("source", ""), given.get("env", "")
+    if not name:
+        raise Invalid(f"invalid secret {text!r}: id is missing")
+    if variable:
+        if variable not in os.environ:
+            raise Invalid(f"invalid secret {text!r}: the variable {variable} is not set")
+        return {"id": name, "value": os.environ[variable]}
+    try:
+        return build_secret(name, Path(source or name).read_bytes())
+    except OSError as error:
+        raise Invalid(f"invalid secret {text!r}: {error}") from None

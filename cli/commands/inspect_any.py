@@ -1,0 +1,123 @@
+"""`pyswarm inspect`: an object of any kind, by name or id."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, inspect_format_option
+from cli.commands.completion import complete
+from cli.commands.volume import mountpoint
+from cli.lazy import GoCommand, needless_option
+from cli.output import inspection
+from engine_api import structs
+from pyswarm.api.node_commands import InspectImage
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.errors import NotFound
+from pyswarm.objects import Config, Network, Node, Secret, Service, Task, Volume
+from pyswarm.remote import node_client
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+Look = Callable[[str], Awaitable[Struct]]
+KINDS = ("container", "image", "network", "volume", "node", "service", "task", "secret", "config")
+
+
+@click.command(cls=GoCommand)
+@click.argument("names", nargs=-1, required=True, metavar="NAME|ID...")
+@inspect_format_option
+@needless_option("-s", "--size")
+@click.option("--type", "kind", type=click.Choice(KINDS), help="Only objects of this kind.")
+@connected
+async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
+    """Return low-level information on objects of any kind."""
+    looks = _looks(client)
+    any_kind = {**looks, "task": _both(looks)}
+    chosen = [looks[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
+
+    async def fetch(ref: str) -> Struct:
+        return await _first(ref, chosen, kind or "object")
+
+    await inspection.inspect(names, fetch, lambda found: found, format, strict=True)
+
+
+@click.command("inspect", cls=GoCommand)
+@click.argument("names", nargs=-1, required=True, metavar="CONTAINER...", shell_complete=complete("task"))
+@inspect_format_option
+@needless_option("-s", "--size")
+@connected
+async def inspect_container(client: Client, names: tuple[str, ...], format: str) -> None:
+    """Display detailed information on one or more containers."""
+    look = _looks(client)["container"]
+    await inspection.inspect(names, look, lambda found: found, format, strict=True)
+
+
+def _both(looks: Mapping[str, Look]) -> Look:
+    """A container, and the task that it is: they share an id, and people's templates ask for either's fields."""
+
+    async def look(ref: str) -> Struct:
+        task = await looks["task"](ref)
+        return Struct({**task, **await looks["container"](str(task["ID"]))}, zero=task.zero)
+
+    return look
+
+
+async def _first(ref: str, looks: Sequence[Look], what: str) -> Struct:
+    """What the first kind has of that name, in docker's order of the kinds. Raises NotFound."""
+    for look in looks:
+        try:
+            return await look(ref)
+        except NotFound:
+            continue
+    raise NotFound(f"no such {what}: {ref}")
+
+
+def _looks(client: Client) -> Mapping[str, Look]:
+    async def container(ref: str) -> Struct:
+        from engine_api.containers import logs_stats as containers
+        from engine_api.containers import view
+
+        found = await containers.find(client, ref)
+        networks = {each.id: each for each in await client.networks()}
+        return Struct(view.inspect(found, networks, await containers.image_of(client, found)))
+
+    async def image(ref: str) -> Struct:
+        return Struct(await node_client.ask(client, InspectImage(name=ref)))
+
+    async def network(ref: str) -> Struct:
+        return structs.network(await client.get(Network, ref))
+
+    async def volume(ref: str) -> Struct:
+        found = await client.get(Volume, ref)
+        return structs.volume(found, f"{await mountpoint(client)}/{found.spec.name}/_data")
+
+    async def node(ref: str) -> Struct:
+        return structs.node(await client.get(Node, ref))
+
+    async def service(ref: str) -> Struct:
+        return structs.service(await client.get(Service, ref), defaults=True)
+
+    async def task(ref: str) -> Struct:
+        networks = {each.id: each for each in await client.networks()}
+        return structs.task(await client.get(Task, ref), networks)
+
+    async def secret(ref: str) -> Struct:
+        return structs.secret(await client.get(Secret, ref))
+
+    async def config(ref: str) -> Struct:
+        return structs.config(await client.get(Config, ref))
+
+    return {
+        "container": container,
+        "image": image,
+        "network": network,
+        "volume": volume,
+        "node": node,
+        "service": service,
+        "task": task,
+        "secret": secret,
+        "config": config,
+    }

@@ -1,0 +1,122 @@
+"""`pyswarm logs` and `pyswarm service logs`: the merged logs of a service's tasks, or of one task."""
+
+from __future__ import annotations
+
+import re
+import sys
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, current_app
+from cli.commands.completion import complete
+from cli.lazy import GoCommand
+from cli.output.log_levels import LEVELS, Threshold
+from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.docker.time_parsing import moment
+from pyswarm.errors import Invalid
+from pyswarm.logs.lines import Prefix, chosen, lines
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+def tail_of(text: str) -> int:
+    if text == "all":
+        return -1
+    if not text.isdigit():
+        raise Invalid(f"invalid value for --tail: {text}: write a number or all")
+    return int(text)
+
+
+@click.command(cls=GoCommand)
+@click.argument("names", nargs=-1, metavar="SERVICE|TASK|STACK...", shell_complete=complete("service"))
+@click.option("--all", "everything", is_flag=True, help="Of all services.")
+@click.option("--details", is_flag=True, help="Show extra details provided to logs.")
+@click.option(
+    "--grep", default="", metavar="REGEX", help="Only lines that match, of those that --tail leaves."
+)
+@click.option("-f", "--follow", is_flag=True, help="Follow log output.")
+@click.option(
+    "--level",
+    type=click.Choice((*LEVELS, "warn"), case_sensitive=False),
+    help="Only lines that say they are this grave or more, with their traces, of those that --tail leaves.",
+)
+@click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names in output.")
+@click.option("--no-task-ids", is_flag=True, help="Do not include task IDs in output.")
+@click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
+@click.option("--raw", is_flag=True, help="Do not neatly format logs.")
+@click.option(
+    "--since", default="", help="Show logs since timestamp (2026-01-02T15:04:05Z) or relative (42m)."
+)
+@click.option(
+    "-n", "--tail", default="all", help="Number of lines to show from the end of the logs of each task."
+)
+@click.option("-t", "--timestamps", is_flag=True, help="Show timestamps.")
+@click.option("--until", default="", help="Show logs before timestamp or relative time.")
+@connected
+async def logs(
+    client: Client,
+    names: tuple[str, ...],
+    everything: bool,
+    details: bool,
+    grep: str,
+    follow: bool,
+    level: str | None,
+    no_resolve: bool,
+    no_task_ids: bool,
+    no_trunc: bool,
+    raw: bool,
+    since: str,
+    tail: str,
+    timestamps: bool,
+    until: str,
+) -> None:
+    """Fetch the logs of services, tasks or whole stacks, merged by time."""
+    del details  # pyswarm's log driver has none, as docker's own json-file without labels.
+    if bool(names) == everything:
+        raise click.UsageError("name services, tasks or stacks, or give --all")
+    wanted = pattern(grep)
+    services, tasks = await chosen(client, names)
+    now = current_app().now()
+    request = LogsRequest(
+        services=tuple(each.id for each in services),
+        tasks=tuple(each.id for each in tasks),
+        follow=follow,
+        tail=tail_of(tail),
+        since=moment(since, now),
+        until=moment(until, now),
+    )
+    prefix = None
+    if not raw:
+        nodes = {} if no_resolve else {n.id: n.description.hostname for n in await client.nodes()}
+        slots = max([1, *(each.spec.mode.replicas for each in services), *(each.slot for each in tasks)])
+        prefix = Prefix(nodes, not no_resolve, not no_task_ids, no_trunc, slots)
+    threshold = Threshold(level) if level else None
+
+    def grave(message: LogMessage) -> bool:
+        source = message.task_id, message.stream
+        return threshold is None or threshold.passes(source, message.data.decode(errors="replace"))
+
+    async for message in client.logs(request):
+        if message.warning or (grave(message) and wanted.search(message.data)):
+            show(message, prefix, timestamps)
+
+
+def pattern(text: str) -> re.Pattern[bytes]:
+    """Raises Invalid for one that cannot be read."""
+    try:
+        return re.compile(text.encode())
+    except re.error as error:
+        raise Invalid(f"invalid value for --grep: {text}: {error}") from None
+
+
+def show(message: LogMessage, prefix: Prefix | None, timestamps: bool) -> None:
+    """Write one message: each stream goes where the container sent it, warnings to standard error."""
+    if message.warning:
+        click.echo(f"warning: {message.warning}", err=True)
+        return
+    out = sys.stderr.buffer if message.stream == "stderr" else sys.stdout.buffer
+    for line in lines(message, prefix.of(message) if prefix else "", timestamps):
+        out.write(line)
+    out.flush()

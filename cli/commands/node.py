@@ -1,0 +1,214 @@
+"""`pyswarm node`: ls, inspect, ps, update, promote, demote, rm."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Literal
+
+import click
+
+from cli.app import (
+    connected,
+    filter_option,
+    format_option,
+    inspect_format_option,
+    looking,
+    quiet_option,
+    task_options,
+    warn,
+)
+from cli.commands import node_settings
+from cli.commands.completion import complete
+from cli.commands.service import show_tasks
+from cli.lazy import LazyGroup
+from cli.output import inspection, pretty, rows
+from cli.output.table import formatted
+from cli.output.wrap import paragraph
+from cli.parsing import values
+from engine_api import structs
+from pyswarm.errors import Invalid
+from pyswarm.objects import Node
+from pyswarm.status.pending_reasons import way_out
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.group(
+    cls=LazyGroup,
+    meant={
+        **dict.fromkeys(("cordon", "pause"), "update --availability pause"),
+        **dict.fromkeys(("uncordon", "activate"), "update --availability active"),
+        "drain": "update --availability drain",
+        "label": "update --label-add",
+    },
+)
+def node() -> None:
+    """Manage nodes."""
+
+
+@node.command("ls")
+@filter_option
+@format_option
+@quiet_option()
+@looking
+async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+    """List nodes in the cluster."""
+    found = await client.nodes(values.filters(filters))
+    own = "" if quiet else (await client.info()).node_id
+    click.echo(formatted(rows.nodes(found, own), rows.NODES, format, quiet), nl=False)
+    if not format and not quiet:
+        for each in found:
+            for finding in each.description.findings:
+                warn(paragraph(f"{each.description.hostname}: {finding.text}: {finding.remedy}", rest="  "))
+
+
+@node.command()
+@click.argument("nodes", nargs=-1, required=True, metavar="self|NODE...", shell_complete=complete("node"))
+@inspect_format_option
+@click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
+@looking
+async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool) -> None:
+    """Display detailed information on one or more nodes."""
+
+    own: dict[str, str] = {}
+
+    async def fetch(ref: str) -> Node:
+        found = await client.get(Node, ref)
+        if human_friendly:
+            own[found.id] = await node_settings.text(client, found)
+        return found
+
+    def text(found: Node) -> str:
+        return pretty.node(found) + own[found.id]
+
+    await inspection.inspect(nodes, fetch, structs.node, format, text if human_friendly else None)
+
+
+@node.command()
+@click.argument("nodes", nargs=-1, metavar="[NODE...]", shell_complete=complete("node"))
+@task_options
+@looking
+async def ps(
+    client: Client,
+    nodes: tuple[str, ...],
+    filters: tuple[str, ...],
+    **shown: Any,
+) -> None:
+    """List tasks running on one or more nodes, defaults to current node."""
+    found, errors = await inspection.gather(nodes or ("self",), lambda ref: client.get(Node, ref))
+    if found:
+        wanted = [("node", each.id) for each in found]
+        tasks = await client.tasks([*wanted, *values.filters(filters)])
+        await show_tasks(client, tasks, **shown)
+    inspection.finish(errors)
+
+
+@node.command()
+@click.argument("name", metavar="NODE", shell_complete=complete("node"))
+@click.option(
+    "--availability", type=click.Choice(("active", "pause", "drain")), help="Availability of the node."
+)
+@click.option("--role", type=click.Choice(("worker", "manager")), help="Role of the node.")
+@click.option("--label-add", multiple=True, help="Add or update a node label (key=value).")
+@click.option("--label-rm", multiple=True, help="Remove a node label if exists.")
+@node_settings.options
+@connected
+async def update(
+    client: Client,
+    name: str,
+    availability: str | None,
+    role: str | None,
+    label_add: Sequence[str],
+    label_rm: Sequence[str],
+    **own: Any,
+) -> None:
+    """Update a node, and its own settings while it works."""
+    found = await client.get(Node, name)
+    missing = [key for key in label_rm if key not in found.spec.labels]
+    if missing:
+        raise Invalid(f"key {missing[0]} doesn't exist in node's labels")
+    labels = {key: value for key, value in found.spec.labels.items() if key not in label_rm}
+    spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
+    spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
+    await node_settings.change(client, replace(found, spec=spec), own)
+    if spec != found.spec or not any(own.values()):
+        await client.update(found, spec)
+    click.echo(name)
+    if spec.availability == "drain" != found.spec.availability:
+        for text in await _staying(client, found):
+            warn(text)
+
+
+async def _staying(client: Client, node: Node) -> Sequence[str]:
+    """What becomes of services that have their volumes on a drained node: they move together, or wait."""
+    here = {each.spec.name: each for each in await client.volumes() if each.node_id == node.id}
+    names = {each.id: each.description.hostname for each in await client.nodes()} if here else {}
+    told: list[str] = []
+    for service in await client.services() if here else ():
+        mounts = (
+            m.source for m in service.spec.task.container.mounts if m.type == "volume" and m.source in here
+        )
+        volume = here.get(next(mounts, ""))
+        if volume is None or service.spec.mode.kind != "replicated":
+            continue
+        if volume.move is not None:
+            told.append(
+                f"{service.spec.name} moves to {names[volume.move.to]}, with its volume {volume.spec.name}"
+            )
+            continue
+        host = node.description.hostname
+        text = f"waiting for node {host}, which holds the volume {volume.spec.name}: drained"
+        told.append(f"{service.spec.name} is {text}: {way_out(text)}")
+    return told
+
+
+async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:
+    """The node that is asked comes last: once it is no manager, it answers no more."""
+    failures = inspection.Failures()
+    own = await client.get(Node, "self")
+    for name in sorted(names, key=lambda name: name in ("self", own.id, own.description.hostname)):
+        with failures.kept():
+            click.echo(await _give_role(client, name, role))
+    failures.finish()
+
+
+async def _give_role(client: Client, name: str, role: Literal["worker", "manager"]) -> str:
+    """What docker says of it."""
+    found = await client.get(Node, name)
+    if found.spec.role == role:
+        return f"Node {name} is already a {role}."
+    await client.update(found, replace(found.spec, role=role))
+    if role == "manager":
+        return f"Node {name} promoted to a manager in the swarm."
+    return f"Manager {name} demoted in the swarm."
+
+
+@node.command()
+@click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
+@connected
+async def promote(client: Client, nodes: tuple[str, ...]) -> None:
+    """Promote one or more nodes to manager in the cluster."""
+    await _roles(client, nodes, "manager")
+
+
+@node.command()
+@click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
+@connected
+async def demote(client: Client, nodes: tuple[str, ...]) -> None:
+    """Demote one or more nodes from manager in the cluster."""
+    await _roles(client, nodes, "worker")
+
+
+@node.command("rm")
+@click.argument("nodes", nargs=-1, required=True, shell_complete=complete("node"))
+@click.option("-f", "--force", is_flag=True, help="Force remove a node from the cluster.")
+@connected
+async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
+    """Remove one or more nodes from the cluster."""
+
+    async def one(ref: str) -> None:
+        await client.remove("node", (await client.get(Node, ref)).id, force=force)
+
+    await inspection.remove_each(nodes, one)

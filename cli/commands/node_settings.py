@@ -1,0 +1,116 @@
+"""A node's own settings, as `node update` changes and `node inspect --pretty` shows them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import warn
+from cli.lazy import option_set
+from cli.parsing import values
+from pyswarm.api.node_commands import ChangeSettings
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Node, NodeState
+from pyswarm.remote.node_client import ask
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+PORTS: Mapping[str, int] = {"metrics_addr": 9323, "docker_addr": 2376}
+_LISTS: Mapping[str, str] = {
+    "insecure_registry": "insecure_registries",
+    "generic_resource": "generic_resources",
+    "engine_label": "engine_labels",
+}
+"""Flag, without its `-add` and `-rm` -> setting."""
+_TITLES: Mapping[str, str] = {
+    "metrics_addr": "Metrics Address",
+    "docker_addr": "Docker Address",
+    "insecure_registries": "Insecure Registries",
+    "generic_resources": "Generic Resources",
+    "log_format": "Log Format",
+}
+
+
+options = option_set(
+    click.option("--metrics-addr", metavar="IP[:PORT]|none", help="Serve Prometheus' metrics there."),
+    click.option("--docker-addr", metavar="IP[:PORT]|none", help="Serve Docker's clients there."),
+    click.option("--insecure-registry-add", multiple=True, metavar="HOST", help="Use it without TLS."),
+    click.option("--insecure-registry-rm", multiple=True, metavar="HOST", help="Use it with TLS again."),
+    click.option("--generic-resource-add", multiple=True, metavar="KIND=VALUE", help="Add a resource."),
+    click.option("--generic-resource-rm", multiple=True, metavar="KIND", help="Remove a resource."),
+    click.option("--engine-label-add", multiple=True, metavar="KEY=VALUE", help="Add an engine label."),
+    click.option("--engine-label-rm", multiple=True, metavar="KEY", help="Remove an engine label."),
+    click.option("--log-format", type=click.Choice(("text", "json")), help="Format of the daemons' logs."),
+)
+"""The flags of these settings. `change` takes what they were given."""
+
+
+def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The settings that the flags change, as they are to be. Pure."""
+    found: dict[str, Any] = {"log_format": given["log_format"]} if given["log_format"] else {}
+    for name, port in PORTS.items():
+        if (address := given[name]) is not None:
+            found[name] = "" if address == "none" else address if ":" in address else f"{address}:{port}"
+    for flag, name in _LISTS.items():
+        added, removed = given[f"{flag}_add"], given[f"{flag}_rm"]
+        if added or removed:
+            found[name] = _changed(present[name], added, removed, flag)
+    return found
+
+
+def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
+    """A list, or the mapping of labels, with and without some; a resource is known by its kind."""
+    rows = dict(present) if isinstance(present, Mapping) else _by_kind(present)
+    for each in removed:
+        if each.partition("=")[0] not in rows:
+            raise Invalid(
+                f"this node has no {flag.replace('_', ' ')} {each!r}: see `pyswarm node inspect --pretty`"
+            )
+        del rows[each.partition("=")[0]]
+    if isinstance(present, Mapping):
+        return {**rows, **values.pairs(added)}
+    return [each for kind in (rows | _by_kind(added)).values() for each in kind]
+
+
+def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
+    """A kind may have several named resources: `gpu=UUID1`, `gpu=UUID2`."""
+    found: dict[str, list[str]] = {}
+    for each in dict.fromkeys(entries):
+        found.setdefault(each.partition("=")[0], []).append(each)
+    return found
+
+
+async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
+    """Have the node take on what the flags say, if they say anything."""
+    if any(value not in (None, ()) for value in given.values()):
+        present = await ask(client, ChangeSettings(), node=node.id)
+        await ask(client, ChangeSettings(changes=changes(given, present)), node=node.id)
+        warn_of_listeners(node.spec.role, given)
+
+
+def warn_of_listeners(role: str, given: Mapping[str, Any]) -> None:
+    for name in PORTS if role == "worker" else ():
+        if given[name] not in (None, "", "none"):
+            flag = f"--{name.replace('_', '-')}"
+            warn(
+                f"{flag} takes effect when this worker is promoted: each manager answers for the whole cluster"
+            )
+
+
+async def text(client: Client, node: Node) -> str:
+    """The settings for people; "" where the node cannot be asked."""
+    if node.status.state != NodeState.READY:
+        return ""
+    try:
+        present = await ask(client, ChangeSettings(), node=node.id)
+    except PyswarmError:  # of an older version
+        return ""
+    shown = {_TITLES[name]: present[name] for name in _TITLES if present[name]}
+    lines = (
+        f" {title}:\t{value if isinstance(value, str) else ', '.join(value)}\n"
+        for title, value in shown.items()
+    )
+    return "Settings:\n" + "".join(lines)

@@ -1,0 +1,55 @@
+"""`pyswarm login` and `pyswarm logout`."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from cli import credentials
+from cli.app import warn
+from cli.lazy import GoCommand
+from pyswarm.errors import Invalid
+from pyswarm.images.registries import check, key
+
+
+@click.command(cls=GoCommand)
+@click.argument("server", required=False, default="")
+@click.option("-u", "--username", default="", help="Username.")
+@click.option("-p", "--password", default="", help="Password or personal access token.")
+@click.option("--password-stdin", is_flag=True, help="Take the password from stdin.")
+def login(server: str, username: str, password: str, password_stdin: bool) -> None:
+    """Authenticate to a registry (Docker Hub, unless SERVER is given)."""
+    if password and password_stdin:
+        raise Invalid("--password and --password-stdin are mutually exclusive")
+    if password:
+        warn("WARNING! Using --password via the CLI is insecure. Use --password-stdin.")
+    if password_stdin:
+        if not username:
+            raise Invalid("Must provide --username with --password-stdin")
+        password = sys.stdin.read().rstrip("\r\n")
+    known = credentials.find(server)
+    if not username and not password and known.username and known.password:
+        username, password = known.username, known.password
+        click.echo("Authenticating with existing credentials...")
+    if not (username and password) and not sys.stdin.isatty():
+        raise Invalid("cannot ask for a login without a terminal: use --username and --password-stdin")
+    if not username:
+        username = click.prompt("Username", default=known.username or None)
+    if not password:
+        password = click.prompt("Password", hide_input=True)
+    check(server, username, password)
+    if not credentials.store(server, credentials.Login(username=username, password=password)):
+        warn(f"WARNING! Your credentials are stored unencrypted in '{credentials.config_path()}'.")
+    click.echo("Login Succeeded")
+
+
+@click.command(cls=GoCommand)
+@click.argument("server", required=False, default="")
+def logout(server: str) -> None:
+    """Log out from a registry (Docker Hub, unless SERVER is given)."""
+    name = key(server)
+    if credentials.erase(server):
+        click.echo(f"Removing login credentials for {name}")
+    else:
+        click.echo(f"Not logged in to {name}")

@@ -1,0 +1,202 @@
+"""`pyswarm service`: create, ls, ps, inspect, logs, scale, update, rollback, rm."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import (
+    connected,
+    current_app,
+    filter_option,
+    format_option,
+    inspect_format_option,
+    looking,
+    quiet_option,
+    task_options,
+    warn,
+)
+from cli.commands.completion import complete
+from cli.lazy import Entry, LazyGroup
+from cli.output import inspection, rows
+from cli.output.table import formatted
+from cli.parsing import values
+from cli.parsing.parameters import DURATION
+from engine_api import structs
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.errors import Invalid
+from pyswarm.objects import Service, TaskState
+from pyswarm.status.pending_reasons import way_out
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.group(
+    cls=LazyGroup,
+    meant={"restart": "update --force", "stop": "scale SERVICE=0", "delete": "rm"},
+    entries={
+        "create": Entry("cli.commands.service_edit:create", "Create a new service"),
+        "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
+        "update": Entry("cli.commands.service_edit:update", "Update a service"),
+    },
+)
+def service() -> None:
+    """Manage services."""
+
+
+async def converge(
+    client: Client, ids: Sequence[str], options: Mapping[str, Any], back: bool = False
+) -> None:
+    """Show the services' progress until they have converged, unless `--detach` was given."""
+    if options.get("detach"):
+        return
+    from cli.output.progress import wait
+    from pyswarm.status.convergence.wait import Wait
+
+    what = Wait(
+        services=ids,
+        timeout=options.get("timeout"),
+        rolling_back=back,
+        quiet=bool(options.get("quiet")),
+    )
+    await wait(client, what, current_app().clock)
+
+
+@service.command("ls")
+@filter_option
+@format_option
+@quiet_option()
+@looking
+async def list_services(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+    """List services."""
+    found, counts = await client.counted(values.filters(filters))
+    click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
+
+
+@service.command()
+@click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@task_options
+@looking
+async def ps(
+    client: Client,
+    services: tuple[str, ...],
+    filters: tuple[str, ...],
+    **shown: Any,
+) -> None:
+    """List the tasks of one or more services."""
+    found, errors = await inspection.gather(services, lambda ref: client.get(Service, ref))
+    if found:
+        wanted = [("service", each.id) for each in found]
+        tasks = await client.tasks([*wanted, *values.filters(filters)])
+        await show_tasks(client, tasks, **shown)
+    inspection.finish(errors)
+
+
+async def show_tasks(
+    client: Client, tasks: Sequence[Any], format: str, no_resolve: bool, no_trunc: bool, quiet: bool
+) -> None:
+    """Print rows of tasks; nodes are asked for only to show their names."""
+    nodes = {} if no_resolve or quiet else {node.id: node for node in await client.nodes()}
+    shown = rows.tasks(
+        tasks,
+        nodes,
+        current_app().now(),
+        resolve=not no_resolve,
+        full=no_trunc or quiet,
+        indent=not format or format.startswith("table"),
+    )
+    click.echo(formatted(shown, rows.TASKS, format, quiet), nl=False)
+    if not (quiet or format):
+        waiting = [task for task in tasks if task.desired_state <= TaskState.RUNNING]
+        for hint in dict.fromkeys(filter(None, (way_out(task.status.err) for task in waiting))):
+            warn(f"What waits for its volume: {hint}.")
+
+
+@service.command()
+@click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@inspect_format_option
+@click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
+@looking
+async def inspect(client: Client, services: tuple[str, ...], format: str, human_friendly: bool) -> None:
+    """Display detailed information on one or more services."""
+    networks = {network.id: network for network in await client.networks()} if human_friendly else {}
+
+    def struct(found: Service) -> Struct:
+        return structs.service(found, defaults=True)
+
+    def text(found: Service) -> str:
+        from cli.output import pretty
+
+        return pretty.service(found, networks, current_app().now())
+
+    await inspection.inspect(
+        services, lambda ref: client.get(Service, ref), struct, format, text if human_friendly else None
+    )
+
+
+@service.command()
+@click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the service to converge.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
+@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@connected
+async def rollback(client: Client, name: str, **options: Any) -> None:
+    """Revert changes to a service's configuration."""
+    changed = await client.rollback(await client.get(Service, name))
+    click.echo(name)
+    await converge(client, [changed.id], options, back=True)
+
+
+def _scale(text: str) -> tuple[str, int]:
+    name, separator, count = text.partition("=")
+    if not separator or not name:
+        raise Invalid(f"invalid scale specifier '{text}': write SERVICE=REPLICAS")
+    if not count.isdigit():
+        raise Invalid(f"{name}: invalid replicas value {count}: write a number of 0 or more")
+    return name, int(count)
+
+
+@service.command()
+@click.argument(
+    "scales", nargs=-1, required=True, metavar="SERVICE=REPLICAS...", shell_complete=complete("service")
+)
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
+@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@connected
+async def scale(client: Client, scales: tuple[str, ...], **options: Any) -> None:
+    """Scale one or multiple replicated services."""
+    wanted = [_scale(text) for text in scales]
+    failures = inspection.Failures()
+    changed: list[str] = []
+    for name, count in wanted:
+        with failures.kept(name):
+            changed.append(await _scale_one(client, name, count))
+            click.echo(f"{name} scaled to {count}")
+    if changed:
+        await converge(client, changed, options)
+    failures.finish()
+
+
+async def _scale_one(client: Client, name: str, count: int) -> str:
+    found = await client.get(Service, name)
+    mode = found.spec.mode
+    if mode.kind == "replicated":
+        mode = replace(mode, replicas=count)
+    elif mode.kind == "replicated-job":
+        mode = replace(mode, total_completions=count)
+    else:
+        raise Invalid("scale can only be used with replicated or replicated-job mode")
+    return (await client.update(found, replace(found.spec, mode=mode), resolve_image="never")).id
+
+
+@service.command("rm")
+@click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
+@connected
+async def remove(client: Client, services: tuple[str, ...]) -> None:
+    """Remove one or more services."""
+    await inspection.remove_all(client, "service", services)

@@ -1,0 +1,106 @@
+"""`pyswarm service create` and `update`: a spec from the command line's flags."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, cast
+
+import click
+
+from cli.app import connected, warn
+from cli.commands.completion import complete
+from cli.commands.service import converge
+from cli.lazy import GoCommand
+from cli.parsing import values
+from cli.parsing.service_flags import apply, create_options, update_options
+from pyswarm.clock import RandomIds
+from pyswarm.docker.names import random_name
+from pyswarm.objects import Service
+from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+def with_auth(spec: ServiceSpec) -> ServiceSpec:
+    """The spec with the credentials that docker's configuration has for its image's registry."""
+    from cli.credentials import registry_auth
+
+    return replace(spec, task=replace(spec.task, registry_auth=registry_auth(spec.task.container.image)))
+
+
+BLANK = ServiceSpec(task=TaskSpec(container=ContainerSpec(init=False)))
+"""What `create` starts from; docker says no to an init unless it is asked for."""
+
+
+@click.command(cls=GoCommand, context_settings={"allow_interspersed_args": False})
+@create_options
+@click.argument("image")
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[COMMAND] [ARG]...")
+@connected
+async def create(client: Client, image: str, **options: Any) -> None:
+    """Create a new service."""
+    spec = apply(BLANK, {**options, "image": image}, os.environ)
+    if not spec.name:
+        spec = replace(spec, name=random_name(RandomIds()))
+    if options["with_registry_auth"]:
+        spec = with_auth(spec)
+    made = cast("Service", await client.create(spec, resolve_image=_resolve(options)))
+    click.echo(made.id)
+    _warn_unpinned(made, options)
+    await converge(client, [made.id], options)
+
+
+def _warn_unpinned(made: Service, options: Mapping[str, Any]) -> None:
+    """docker's words for an image that is known by its tag alone."""
+    image = made.spec.task.container.image
+    if "@" not in image and not options["no_resolve_image"]:
+        warn(
+            f"image {image} could not be accessed on a registry to record\nits digest. Each node will access "
+            f"{image} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
+        )
+
+
+def _resolve(options: Mapping[str, Any]) -> str:
+    return "never" if options["no_resolve_image"] else "always"
+
+
+@click.command(cls=GoCommand)
+@update_options
+@click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
+@connected
+async def update(client: Client, name: str, **options: Any) -> None:
+    """Update a service."""
+    found = await client.get(Service, name)
+    back = bool(options["rollback"])
+    if back:
+        changed = await client.rollback(found)
+    else:
+        spec = apply(found.spec, options, os.environ, await _network_ids(client, options))
+        if options["with_registry_auth"]:
+            spec = with_auth(spec)
+        changed = cast(
+            "Service",
+            await client.update(
+                found,
+                spec,
+                force=bool(options["force"]),
+                resolve_image=_resolve(options) if options["image"] else "never",
+            ),
+        )
+    click.echo(name)
+    if options["image"] and not back:
+        _warn_unpinned(changed, options)
+    await converge(client, [changed.id], options, back)
+
+
+async def _network_ids(client: Client, options: Mapping[str, Any]) -> dict[str, str]:
+    named = [values.network(text).target for text in options["network_add"]] + list(options["network_rm"])
+    if not named:
+        return {}
+    found = await client.networks()
+    return {network.spec.name: network.id for network in found} | {
+        network.id: network.id for network in found
+    }

@@ -1,0 +1,406 @@
+"""`pyswarm stack`: deploy, plan, config, ls, ps, services, rm."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import (
+    connected,
+    current_app,
+    filter_option,
+    format_option,
+    looking,
+    quiet_option,
+    task_options,
+    warn,
+)
+from cli.commands.completion import complete_stacks
+from cli.commands.service import converge, show_tasks
+from cli.compose.files import Sources, explained, rendered, show_warnings, warnings_of
+from cli.lazy import LazyGroup, option_set
+from cli.output import rows
+from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from cli.parsing.parameters import DURATION
+from cli.removal import until_gone
+from pyswarm.api import DeployRequest
+from pyswarm.api.node_commands import BuildImage, build_secret
+from pyswarm.docker import human
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.specs import STACK_LABEL
+from pyswarm.validation.stacks import action_line, check_name
+
+if TYPE_CHECKING:
+    from compose.convert import Build, StackSpecs
+    from compose.plan import StackPlan
+    from pyswarm.client import Client
+
+STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
+
+
+@click.group(cls=LazyGroup, aliases={"up": "deploy", "down": "rm"})
+def stack() -> None:
+    """Manage stacks."""
+
+
+def _no_file(context: click.Context, parameter: click.Parameter, name: str) -> str:
+    """Of a command that reads Compose files and was given none."""
+    reads = any(each.name == "files" for each in context.command.params)
+    if (
+        reads
+        and not context.params.get("files")
+        and str(name).endswith((".yml", ".yaml"))
+        and Path(name).is_file()
+    ):
+        raise click.UsageError(
+            f"{name} is a file, not a stack's name: {context.command_path} -c {name} STACK"
+        )
+    return name
+
+
+stack_argument = click.argument("name", metavar="STACK", callback=_no_file, shell_complete=complete_stacks())
+
+
+def _each_file(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:
+    """One `-c` may name several files, with commas between them, as docker's."""
+    files: list[str] = []
+    for value in given:
+        files += [value] if Path(value).exists() else value.split(",")
+    return tuple(files)
+
+
+files_option = click.option(
+    "-c",
+    "--compose-file",
+    "files",
+    multiple=True,
+    callback=_each_file,
+    metavar="FILE",
+    help="Compose file, or - for stdin.",
+)
+
+
+compose_options = option_set(
+    files_option,
+    click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env."),
+    click.option("--profile", "profiles", multiple=True, help="Enable a profile."),
+    click.option("--project-directory", default="", help="What relative paths are relative to."),
+    click.option("--strict", is_flag=True, help="Warnings are errors."),
+)
+"""The options that say what to deploy."""
+
+
+def specs_of(name: str, sources: Sources) -> StackSpecs:
+    """The stack's specs, after showing warnings. Raises Invalid with everything that is wrong."""
+    from compose import deployment
+
+    check_name(name)
+    project = sources.project(use=lambda project: deployment.specs_of(project, name))
+    with explained():
+        specs = deployment.specs_of(project, name)
+    show_warnings(warnings_of(project, specs, sources.strict))
+    return specs
+
+
+# ------------------------------------------------------------------------------------------- deploy
+
+
+@stack.command(context_settings={"allow_interspersed_args": True})
+@compose_options
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
+@click.option("--dry-run", is_flag=True, help="Show what would change, change nothing.")
+@click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
+@click.option(
+    "--resolve-image",
+    type=click.Choice(("always", "changed", "never")),
+    default="always",
+    help="Query the registry to resolve image digest.",
+)
+@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@click.option(
+    "--with-registry-auth", is_flag=True, help="Send registry authentication details to the agents."
+)
+@click.option("--no-build", is_flag=True, help="Do not build the images of services with `build`.")
+@stack_argument
+def deploy(
+    name: str,
+    dry_run: bool,
+    prune: bool,
+    resolve_image: str,
+    with_registry_auth: bool,
+    no_build: bool,
+    **options: Any,
+) -> None:
+    """Deploy a new stack or update an existing stack, all of it or nothing."""
+    from compose import deployment
+
+    specs = specs_of(name, Sources.of(options))
+    request = deployment.request_of(specs, prune=prune, resolve_image=resolve_image)
+    if with_registry_auth:
+        from cli.commands.service_edit import with_auth
+
+        request = replace(request, services=tuple(map(with_auth, request.services)))
+
+    async def work(client: Client) -> None:
+        if dry_run:
+            await _show_plan(client, specs, prune, "text", False)
+            return
+        await deployment.check(client, request, specs.external_volumes)
+        if not options.get("quiet"):
+            warn(await _summary(client, specs, prune))
+        if not no_build:
+            await build_all(client, specs.builds)
+        await _deploy(client, request, options)
+
+    current_app().run(work)
+
+
+async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
+    from compose.deployment import waited_for
+
+    answer = await client.deploy(request)
+    for text in answer.warnings:
+        warn(f"warning: {text}")
+    for line in filter(None, map(action_line, answer.actions)):
+        click.echo(line)
+    if all(each.action == "unchanged" for each in answer.actions):
+        click.echo(f"Stack {request.stack} is up to date")
+    else:
+        await _warn_of_nodes(client)
+    if options.get("detach"):
+        return
+    ids = await waited_for(client, request, answer)
+    if ids:
+        await converge(client, ids, options)
+
+
+async def _warn_of_nodes(client: Client) -> None:
+    """Say which nodes take nothing of it, and why."""
+    for node in await client.nodes():
+        for finding in node.description.findings:
+            if finding.severe:
+                warn(
+                    f"warning: {node.description.hostname} takes no new tasks: {finding.text}: {finding.remedy}"
+                )
+
+
+async def build_all(client: Client, builds: Sequence[Build]) -> None:
+    """Build the stack's images on the manager's node, each once: the nodes get them from there."""
+    from compose.builds import in_order
+
+    for each in in_order(builds):
+        await build_one(client, each)
+
+
+async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:
+    """Build one image and return its id. The build's own lines are shown when they are asked for, and when it
+    fails."""
+    from cli.builds.submit import build_on
+    from cli.commands.image import nodes_say
+
+    if not quiet:
+        click.echo(f"Building {build.image}", err=True)
+    asked = BuildImage(
+        context=build.context,
+        dockerfile=build.dockerfile,
+        dockerfile_inline=build.dockerfile_inline,
+        tags=(build.image, *build.tags),
+        args=build.args,
+        labels=build.labels,
+        target=build.target,
+        cache_from=build.cache_from,
+        no_cache=build.no_cache,
+        pull=build.pull,
+        network=build.network,
+        shm_size=build.shm_size,
+        extra_hosts=build.extra_hosts,
+        additional_contexts=build.additional_contexts,
+        secrets=tuple(build_secret(key, data) for key, data in build.secrets.items()),
+        ssh=build.ssh,
+        ulimits=build.ulimits,
+        platforms=build.platforms,
+    )
+    lines: list[str] = []
+    say = nodes_say(False, build.image) if _verbose() and not quiet else lines.append
+    try:
+        answer = await build_on(client, asked, node, say)
+        return str(answer["id"])
+    except PyswarmError as error:
+        output = "".join(f"\n  {line}" for line in lines[-20:])
+        raise type(error)(f"services.{build.service}.build: {error}{output}") from None
+
+
+def _verbose() -> bool:
+    """Whether the builds' own lines are wanted: --log-level info or debug."""
+    return current_app().log_level in ("debug", "info")
+
+
+# ------------------------------------------------------------------------------------------- plan, config
+
+
+@stack.command()
+@compose_options
+@click.option("--prune", is_flag=True, help="Also plan the removal of what is no longer referenced.")
+@click.option(
+    "--format", type=click.Choice(("text", "json", "dot", "graph")), default="text", show_default=True
+)
+@click.option("--unchanged", is_flag=True, help="Also show what stays as it is.")
+@click.option("--detailed-exitcode", is_flag=True, help="Exit with 3 when there is something to change.")
+@stack_argument
+def plan(
+    name: str, prune: bool, format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
+) -> None:
+    """Show what a deploy would change, field by field, and change nothing."""
+    specs = specs_of(name, Sources.of(options))
+
+    async def work(client: Client) -> bool:
+        return await _show_plan(client, specs, prune, format, unchanged)
+
+    empty = current_app().run(work)
+    if detailed_exitcode and not empty:
+        click.get_current_context().exit(3)
+
+
+async def _show_plan(client: Client, specs: StackSpecs, prune: bool, format: str, unchanged: bool) -> bool:
+    """Print the plan; whether there is nothing to do."""
+    from compose import plan as planning
+
+    found = await _planned(client, specs, prune, warn)
+    render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}
+    text = render[format](found) if format in render else planning.render_text(found, unchanged=unchanged)
+    click.echo(text.rstrip("\n"))
+    return found.empty
+
+
+async def _summary(client: Client, specs: StackSpecs, prune: bool) -> str:
+    """The plan in one line: `shop: 3 to create`."""
+    from compose.plan import render_text
+
+    return render_text(await _planned(client, specs, prune)).rstrip("\n").rpartition("\n")[2]
+
+
+async def _planned(
+    client: Client, specs: StackSpecs, prune: bool, tell: Callable[[str], None] | None = None
+) -> StackPlan:
+    """What the deploy would change. Raises Invalid for services that wait for each other. What the managers
+    would refuse is a warning; `tell` hears what else they have to say."""
+    from compose.deployment import planned
+
+    found = await planned(client, specs, prune)
+    if found.refused:
+        warn(f"warning: a deploy would be refused: {found.refused}")
+    if tell is not None:
+        for text in found.warnings:
+            tell(f"warning: {text}")
+    return found.plan
+
+
+@stack.command()
+@files_option
+@click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env.")
+@click.option("--profile", "profiles", multiple=True, help="Enable a profile.")
+@click.option("--format", type=click.Choice(("yaml", "json")), default="yaml", show_default=True)
+@click.option("--skip-interpolation", is_flag=True, help="Leave variables in place.")
+def config(format: str, skip_interpolation: bool, **options: Any) -> None:
+    """Output the final config file, after merges and interpolations."""
+
+    sources = Sources.of(options)
+    if skip_interpolation:
+        click.echo(rendered(sources.template(), format), nl=False)
+        return
+    project = sources.project()
+    show_warnings(project.warnings)
+    click.echo(rendered(project.canonical(), format), nl=False)
+
+
+# ------------------------------------------------------------------------------------------- looking
+
+
+@stack.command("ls")
+@format_option
+@quiet_option("Only display stack names.")
+@looking
+async def list_stacks(client: Client, format: str, quiet: bool) -> None:
+    """List stacks."""
+    counts = Counter(
+        each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])
+    )
+
+    shown = [
+        row(Name=name, Services=str(counts[name]), Orchestrator="Swarm", Namespace="")
+        for name in sorted(counts, key=human.natural)
+    ]
+    click.echo(formatted(shown, STACKS, format, quiet), nl=False)
+
+
+@stack.command()
+@stack_argument
+@filter_option
+@format_option
+@quiet_option()
+@looking
+async def services(client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+    """List the services in the stack."""
+    found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
+    if not found:
+        warn(f"Nothing found in stack: {name}")  # which is no error: docker's `stack ps` alone has it as one
+        return
+    if filters:
+        matching = {each.id for each in await client.services(values.filters(filters))}
+        found = [each for each in found if each.id in matching]
+    click.echo(formatted(rows.services(found, counts), rows.SERVICES, format, quiet), nl=False)
+
+
+@stack.command()
+@stack_argument
+@task_options
+@looking
+async def ps(
+    client: Client,
+    name: str,
+    filters: tuple[str, ...],
+    **shown: Any,
+) -> None:
+    """List the tasks in the stack."""
+    label = [("label", f"{STACK_LABEL}={name}")]
+    tasks = await client.tasks(label)
+    if not tasks and not await client.services(label):
+        raise NotFound(f"nothing found in stack: {name}")
+    if filters:
+        matching = {each.id for each in await client.tasks(values.filters(filters))}
+        tasks = tuple(each for each in tasks if each.id in matching)
+    await show_tasks(client, tasks, **shown)
+
+
+# ------------------------------------------------------------------------------------------- rm
+
+
+@stack.command("rm")
+@click.argument("names", nargs=-1, required=True, metavar="STACK...", shell_complete=complete_stacks())
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for stack removal.")
+@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@connected
+async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
+    """Remove one or more stacks, and wait until their tasks have ended."""
+    for name in names:
+        check_name(name)
+    removed: list[str] = []
+    for name in names:
+        try:
+            answer = await client.remove_stack(name)
+        except NotFound:
+            warn(f"Nothing found in stack: {name}")
+            continue
+        for action in answer.actions:
+            click.echo(action_line(replace(action, action="remove")))
+        removed.append(name)
+    if not detach:
+        for name in removed:
+            await until_gone(client, name, timeout)

@@ -1,0 +1,163 @@
+"""`pyswarm system`: info, df, prune, events."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli import pruning
+from cli.app import App, connected, current_app, format_option, prune_filter_option
+from cli.commands import image, network, task
+from cli.commands.image import DANGLING, UNUSED
+from cli.lazy import Entry, LazyGroup
+from cli.output import inspection
+from cli.output.table import Layout, formatted, row
+from pyswarm.api.node_commands import DiskUse, ListImages, Sizes
+from pyswarm.docker import human
+from pyswarm.errors import Invalid
+from pyswarm.remote import node_client
+from pyswarm.remote.volumes import prune as prune_volumes
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+    from pyswarm.objects import Task
+
+LAYOUT = Layout(
+    columns=("Type", "TotalCount", "Active", "Size", "Reclaimable"),
+    headers={"TotalCount": "TOTAL"},
+    quiet="Type",
+)
+IMAGES = image.LAYOUT.showing("Repository", "Tag", "ID", "CreatedSince", "Size", "Containers", "Node")
+CONTAINERS = task.CONTAINERS.showing(
+    "ID", "Image", "Command", "LocalVolumes", "Size", "RunningFor", "Status", "Names"
+)
+VOLUMES = Layout(columns=("Name", "Links", "Size"), headers={"Name": "VOLUME NAME"})
+KINDS = (
+    ("images", "Images"),
+    ("containers", "Containers"),
+    ("volumes", "Local Volumes"),
+    ("build_cache", "Build Cache"),
+)
+
+
+@click.group(
+    cls=LazyGroup,
+    entries={
+        "info": Entry("cli.commands.cluster:info", "Display information about the cluster"),
+        "events": Entry("cli.commands.events:events", "Get real time events from the cluster"),
+    },
+)
+def system() -> None:
+    """Manage the cluster as a whole."""
+
+
+@system.command()
+@format_option
+@click.option("-v", "--verbose", is_flag=True, help="Show each image, container and volume.")
+@click.option("--node", default="", help="One node alone (default: the whole cluster).")
+@connected
+async def df(client: Client, format: str, verbose: bool, node: str) -> None:
+    """Show disk usage, summed over the nodes that answer."""
+    chosen = (
+        [await node_client.chosen(client, node)]
+        if node
+        else [each.id for each in await node_client.ready(client)]
+    )
+    answers = [await node_client.ask(client, DiskUse(), node=each) for each in chosen]
+    if verbose:
+        if format:
+            raise Invalid("--format and --verbose exclude each other")
+        await _details(current_app(), client, chosen, answers)
+        return
+    shown = [_row(title, [answer.get(kind) or {} for answer in answers]) for kind, title in KINDS]
+    click.echo(formatted(shown, LAYOUT, format), nl=False)
+
+
+async def _details(
+    app: App, client: Client, chosen: Sequence[str], answers: Sequence[dict[str, Any]]
+) -> None:
+    """docker's tables of `system df -v`: each image, container and volume of the nodes."""
+    names = {each.id: each.description.hostname for each in await client.nodes()}
+    own = (await client.info()).node_id
+    found = [
+        (names.get(node or own, node), summary)
+        for node in chosen
+        for summary in await node_client.ask(client, ListImages(), node=node)
+    ]
+    click.echo("Images space usage:\n")
+    click.echo(formatted(image.image_rows(found, app.now(), False), IMAGES), nl=False)
+    sizes: dict[str, int] = {}
+    for node in chosen:
+        sizes |= await node_client.ask(client, Sizes(), node=node)
+    tasks = [each for each in await client.tasks() if each.id in sizes]
+    click.echo("\nContainers space usage:\n")
+    rows = [task.container_row(each, {}, {}, app.now(), False, sizes) for each in tasks]
+    click.echo(formatted(rows, CONTAINERS), nl=False)
+    volumes = [each.get("volumes", {}).get("sizes", {}) for each in answers]
+    click.echo("\nLocal Volumes space usage:\n")
+    rows = [
+        row(Name=name, Links=str(_links(tasks, name)), Size=human.decimal_size(size))
+        for each in volumes
+        for name, size in sorted(each.items())
+    ]
+    click.echo(formatted(rows, VOLUMES), nl=False)
+
+
+def _links(tasks: Sequence[Task], volume: str) -> int:
+    """How many of the containers mount the volume."""
+    return sum(any(m.source == volume for m in each.spec.container.mounts) for each in tasks)
+
+
+def _row(title: str, found: Sequence[Mapping[str, Any]]) -> Any:
+    def total(name: str) -> int:
+        return sum(int(each.get(name) or 0) for each in found)
+
+    size, reclaimable = total("size"), total("reclaimable")
+    share = f" ({100 * reclaimable // size}%)" if size else ""
+    return row(
+        Type=title,
+        TotalCount=str(total("total")),
+        Active=str(total("active")),
+        Size=human.decimal_size(size),
+        Reclaimable=human.decimal_size(reclaimable) + share,
+    )
+
+
+@system.command()
+@click.option(
+    "-a", "--all", "everything", is_flag=True, help="Remove all unused images, not just dangling ones."
+)
+@click.option("--volumes", is_flag=True, help="Prune anonymous volumes.")
+@prune_filter_option
+@click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
+@connected
+async def prune(
+    client: Client, everything: bool, volumes: bool, filters: tuple[str, ...], force: bool
+) -> None:
+    """Remove unused networks and images, on every node."""
+    chosen = pruning.chosen(filters, current_app().now())
+    if volumes and chosen.before is not None:
+        raise Invalid(
+            'the "until" filter is not supported with --volumes: nobody knows when a volume was last used'
+        )
+    what = ["all networks not used by at least one container"]
+    what += ["all anonymous volumes not used by at least one container"] if volumes else []
+    what += [UNUSED if everything else DANGLING]
+    if not pruning.confirmed(":\n" + "".join(f"  - {each}\n" for each in what), force):
+        return
+    failures = inspection.Failures()
+    await network.prune_unused(client, chosen, failures)
+    asked = await image.unused(client, everything, chosen)
+    answers = [
+        ("Images", await node_client.ask(client, asked, node=each.id))
+        for each in await node_client.ready(client)
+    ]
+    if volumes:
+        answers.append(("Volumes", await prune_volumes(client, chosen, named=False, trying=failures.kept)))
+    for kind, answer in answers:
+        pruning.tell(kind, answer["deleted"])
+    reclaimed = sum(answer["reclaimed"] for _, answer in answers)
+    click.echo(f"Total reclaimed space: {human.decimal_size(reclaimed)}")
+    failures.finish()

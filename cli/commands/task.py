@@ -1,0 +1,213 @@
+"""`pyswarm ps` and `pyswarm task`: the cluster's tasks and the containers in them."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Collection, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import (
+    current_app,
+    filter_option,
+    format_option,
+    inspect_format_option,
+    looking,
+    no_trunc_option,
+    quiet_option,
+    task_options,
+)
+from cli.commands.completion import complete
+from cli.commands.service import show_tasks
+from cli.lazy import Entry, GoCommand, LazyGroup
+from cli.output import inspection
+from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from engine_api import structs
+from pyswarm.api.node_commands import InspectImage, Sizes
+from pyswarm.clock import rfc3339
+from pyswarm.docker import container_filters, human
+from pyswarm.docker.gotemplate import Struct, Time
+from pyswarm.docker.labels import of_container
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import Node, Task
+from pyswarm.remote.node_client import ask, ready
+from pyswarm.specs import ContainerSpec
+from pyswarm.status.container_state import LIVE, described, state
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+CONTAINERS = Layout(
+    columns=("ID", "Image", "Command", "RunningFor", "Status", "Ports", "Names"),
+    others=("CreatedAt", "State", "Labels", "Mounts", "Networks", "LocalVolumes", "Size", "Node", "Task"),
+    headers={"ID": "CONTAINER ID", "RunningFor": "CREATED"},
+)
+COMMAND_WIDTH = 20
+MANAGERS = ("id", "node", "service", "desired-state")
+"""Filters that the managers answer."""
+
+
+Commands = tuple[Sequence[str], Sequence[str]]
+"""An image's entrypoint and command."""
+
+
+def _words(spec: ContainerSpec, image: Commands) -> Sequence[str]:
+    """The command line of a container."""
+    entrypoint, cmd = image
+    if spec.command:
+        return [*spec.command, *(spec.args or ())]
+    return [*entrypoint, *(spec.args or cmd)]
+
+
+def container_row(
+    task: Task,
+    nodes: dict[str, Node],
+    networks: dict[str, str],
+    now: float,
+    full: bool,
+    sizes: Mapping[str, int] | None = None,
+    images: Mapping[str, Commands] | None = None,
+) -> Struct:
+    """A row of `ps`; `sizes` are bytes of writable layers by their owner (a task, or a container made by hand),
+    `images` what the images run by themselves."""
+    spec = task.spec.container
+    command = human.command(_words(spec, (images or {}).get(spec.image, ((), ()))))
+    shown = command if full else human.ellipsis(command, COMMAND_WIDTH)
+    identifier = task.status.container_id or task.id
+    node = nodes.get(task.node_id)
+    created = task.meta.created_at
+    return row(
+        {**task.service_labels, **of_container(task)},
+        ID=human.short(identifier, full),
+        Image=human.image(spec.image, full),
+        Command=json.dumps(shown, ensure_ascii=False),
+        CreatedAt=Time(rfc3339(created)).shown(),
+        RunningFor=human.ago(created, now),
+        Status=described(task, now),
+        State=state(task),
+        Ports=", ".join(
+            [
+                *(f"0.0.0.0:{p.published_port}->{p.target_port}/{p.protocol}" for p in task.status.ports),
+                *(f"{p.target_port}/{p.protocol}" for p in container_filters.meshed(task)),
+            ]
+        ),
+        Names=task.name,
+        Mounts=",".join(mount.source or mount.target for mount in spec.mounts),
+        Networks=",".join(networks.get(each.network_id, each.network_id) for each in task.networks),
+        LocalVolumes=str(sum(mount.type == "volume" for mount in spec.mounts)),
+        Size=human.decimal_size((sizes or {}).get(task.layer or task.id, 0)),
+        Node=node.description.hostname if node else task.node_id,
+        Task=task.id,
+    )
+
+
+@click.command(cls=GoCommand)
+@click.option(
+    "-a", "--all", "everything", is_flag=True, help="Show all containers (default shows just running)."
+)
+@filter_option
+@format_option
+@click.option(
+    "-n", "--last", type=int, default=-1, help="Show n last created containers (includes all states)."
+)
+@click.option("-l", "--latest", is_flag=True, help="Show the latest created container (includes all states).")
+@no_trunc_option
+@quiet_option("Only display container IDs.")
+@click.option("-s", "--size", is_flag=True, help="Display total file sizes.")
+@looking
+async def ps(
+    client: Client,
+    everything: bool,
+    filters: tuple[str, ...],
+    format: str,
+    last: int,
+    latest: bool,
+    no_trunc: bool,
+    quiet: bool,
+    size: bool,
+) -> None:
+    """List the cluster's containers."""
+    pairs = values.filters(filters)
+    container_filters.check(pairs, MANAGERS)
+    count = 1 if latest else last
+    asked = [(key, value) for key, value in pairs if key in MANAGERS]
+    networks = {each.id: each.spec.name for each in await client.networks()}
+    found = [each for each in await client.tasks(asked) if each.status.container_id]
+    found.sort(key=lambda task: (-task.meta.created_at, task.id))
+    found = container_filters.chosen(found, lambda each: container_filters.traits(each, networks), pairs)
+    if not everything and not container_filters.any_state(pairs) and count < 0:
+        found = [task for task in found if state(task) in LIVE]
+    if count >= 0:
+        found = found[:count]
+    nodes = {} if quiet else {node.id: node for node in await client.nodes()}
+    sizes = await _sizes(client, {task.node_id for task in found}) if size or ".Size" in format else {}
+    images = {} if quiet else await _images(client, found)
+    shown = [
+        container_row(task, nodes, networks, current_app().now(), no_trunc, sizes, images) for task in found
+    ]
+    layout = CONTAINERS.showing(*CONTAINERS.columns, "Size") if size else CONTAINERS
+    click.echo(formatted(shown, layout, format, quiet), nl=False)
+
+
+async def _images(client: Client, tasks: Sequence[Task]) -> Mapping[str, Commands]:
+    """What the images of these tasks run, of those tasks that do not say it; what a node does not know is left out."""
+    found: dict[str, Commands] = {}
+    for each in tasks:
+        spec = each.spec.container
+        if spec.command or spec.image in found:
+            continue
+        found[spec.image] = ((), ())
+        with contextlib.suppress(PyswarmError):
+            config = (await ask(client, InspectImage(name=spec.image), node=each.node_id))["Config"]
+            found[spec.image] = (config.get("Entrypoint") or (), config.get("Cmd") or ())
+    return found
+
+
+async def _sizes(client: Client, wanted: Collection[str]) -> Mapping[str, int]:
+    """Bytes of the writable layers on these nodes, by task."""
+    sizes: dict[str, int] = {}
+    for node in await ready(client):
+        if node.id in wanted:
+            sizes |= await ask(client, Sizes(), node=node.id)
+    return sizes
+
+
+@click.group(
+    cls=LazyGroup,
+    entries={
+        "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
+        "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task"),
+    },
+)
+def task() -> None:
+    """Manage tasks."""
+
+
+@task.command("ls")
+@task_options
+@looking
+async def list_tasks(
+    client: Client,
+    filters: tuple[str, ...],
+    **shown: Any,
+) -> None:
+    """List the tasks of the cluster."""
+    found = await client.tasks(values.filters(filters))
+    await show_tasks(client, found, **shown)
+
+
+@task.command()
+@click.argument("tasks", nargs=-1, required=True, shell_complete=complete("task"))
+@inspect_format_option
+@looking
+async def inspect(client: Client, tasks: tuple[str, ...], format: str) -> None:
+    """Display detailed information on one or more tasks."""
+    networks = {network.id: network for network in await client.networks()}
+
+    def struct(found: Task) -> Struct:
+        return structs.task(found, networks)
+
+    await inspection.inspect(tasks, lambda ref: client.get(Task, ref), struct, format)

@@ -1,0 +1,164 @@
+"""`pyswarm top`: the whole cluster at a glance, live; of one container its processes, as docker has it."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import sys
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import current_app
+from cli.commands.completion import complete
+from cli.compose.stats import CLEAR, PAUSE, Shares
+from cli.lazy import GoCommand
+from cli.output import rows
+from cli.output.table import Layout, formatted, row
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState
+from pyswarm.status.replica_counts import counts_of
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+NODES = Layout(columns=("Node", "Status", "Tasks", "CPU", "Memory", "Trouble"), headers={"CPU": "CPU %"})
+SERVICES = Layout(
+    columns=("Service", "Replicas", "CPU", "Memory", "In", "Out"),
+    headers={"CPU": "CPU %", "In": "NET IN/S", "Out": "NET OUT/S"},
+)
+
+
+@dataclass(slots=True)
+class Use:
+    """What several containers take together."""
+
+    tasks: int = 0
+    cpu: float = 0.0
+    """Processors."""
+    memory: int = 0
+    received: float = 0.0
+    """Bytes in a second."""
+    sent: float = 0.0
+
+
+@dataclass(slots=True)
+class Rates:
+    """Bytes in a second between the last two reports of each container."""
+
+    _last: dict[str, ContainerStats] = field(default_factory=dict[str, ContainerStats])
+    _rates: dict[str, tuple[float, float]] = field(default_factory=dict[str, tuple[float, float]])
+
+    def of(self, now: ContainerStats) -> tuple[float, float]:
+        last = self._last.get(now.task_id)
+        if last is None or now.timestamp > last.timestamp:
+            self._last[now.task_id] = now
+        if last is not None and now.timestamp > last.timestamp:
+            span = now.timestamp - last.timestamp
+            received, sent = now.network_rx - last.network_rx, now.network_tx - last.network_tx
+            self._rates[now.task_id] = (max(0, received) / span, max(0, sent) / span)
+        return self._rates.get(now.task_id, (0.0, 0.0))
+
+
+@dataclass(slots=True)
+class Watch:
+    """Follows the containers' figures from one look to the next."""
+
+    _shares: Shares = field(default_factory=Shares)
+    _rates: Rates = field(default_factory=Rates)
+
+    def text(
+        self,
+        nodes: Sequence[Node],
+        services: Sequence[Service],
+        tasks: Sequence[Task],
+        figures: Iterable[ContainerStats],
+        height: int,
+    ) -> str:
+        """The screen, with as many services as fit: those that take most come first."""
+        running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
+        by_node: dict[str, Use] = {each.id: Use() for each in nodes}
+        by_service: dict[str, Use] = {each.id: Use() for each in services}
+        seen = {each.task_id: each for each in figures}
+        for id, task in running.items():
+            for use in (by_node.get(task.node_id), by_service.get(task.service_id)):
+                if use is not None:
+                    use.tasks += 1
+                    self._add(use, seen.get(id), task)
+        first = formatted([_node(each, by_node[each.id]) for each in nodes], NODES)
+        counts = counts_of(services, tasks)
+        order = sorted(services, key=lambda each: (-by_service[each.id].cpu, each.spec.name))
+        room = max(3, height - first.count("\n") - 4)
+        shown = [
+            _service(each, by_service[each.id], rows.replicas(each, counts[each.id])) for each in order[:room]
+        ]
+        more = f"... and {len(order) - room} more\n" if len(order) > room else ""
+        return f"{first}\n{formatted(shown, SERVICES)}{more}"
+
+    def _add(self, use: Use, figures: ContainerStats | None, task: Task) -> None:
+        if figures is None:
+            return
+        received, sent = self._rates.of(figures)
+        use.cpu += self._shares.share(figures, task.status.started_at)
+        use.memory += figures.memory
+        use.received += received
+        use.sent += sent
+
+
+def _node(node: Node, use: Use) -> Struct:
+    machine = node.description.resources
+    processors = machine.nano_cpus / 1e9
+    return row(
+        Node=node.description.hostname,
+        Status=node.status.state.name.capitalize()
+        if node.spec.availability == "active" or node.status.state != NodeState.READY
+        else node.spec.availability.capitalize(),
+        Tasks=str(use.tasks),
+        CPU=f"{use.cpu / processors * 100 if processors else 0:.1f}",
+        Memory=f"{human.binary_size(use.memory)} / {human.binary_size(machine.memory)}",
+        Trouble=", ".join(dict.fromkeys(each.check for each in node.description.findings)),
+    )
+
+
+def _service(service: Service, use: Use, replicas: str) -> Struct:
+    return row(
+        Service=service.spec.name,
+        Replicas=replicas,
+        CPU=f"{use.cpu * 100:.1f}",
+        Memory=human.binary_size(use.memory),
+        In=human.decimal_size(use.received),
+        Out=human.decimal_size(use.sent),
+    )
+
+
+@click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})
+@click.argument("name", required=False, metavar="[TASK|SERVICE[.N]]", shell_complete=complete("task"))
+@click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
+@click.option("--no-stream", is_flag=True, help="Show it once.")
+@click.pass_context
+def top(context: click.Context, name: str | None, options: tuple[str, ...], no_stream: bool) -> None:
+    """Show what nodes and services use, live until it is interrupted; of a container its processes."""
+    if name:
+        from cli.commands.container import top as processes
+
+        context.invoke(processes, name=name, options=options)
+        return
+    current_app().run(lambda client: _watch(client, no_stream or not sys.stdout.isatty()))
+
+
+async def _watch(client: Client, once: bool) -> None:
+    watch = Watch()
+    while True:
+        nodes, services, tasks, figures = await asyncio.gather(
+            client.nodes(), client.services(), client.tasks(), client.stats()
+        )
+        height = 10**6 if once else shutil.get_terminal_size().lines
+        text = watch.text(nodes, services, tasks, figures, height)
+        click.echo(text if once else f"{CLEAR}{time.strftime('%X')}\n{text}", nl=False)
+        if once:
+            return
+        await asyncio.sleep(PAUSE)

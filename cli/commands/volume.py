@@ -1,0 +1,323 @@
+"""`pyswarm volume`: create, ls, inspect, rm, prune."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli import pruning
+from cli.app import (
+    App,
+    connected,
+    current_app,
+    filter_option,
+    format_option,
+    inspect_format_option,
+    prune_filter_option,
+    quiet_option,
+    warn,
+)
+from cli.backups.volumes import backed_up
+from cli.commands.completion import complete
+from cli.lazy import LazyGroup, refused_option
+from cli.output import inspection
+from cli.output.table import Layout, formatted, row
+from cli.parsing import values
+from engine_api import structs
+from pyswarm.clock import RandomIds
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.objects import Volume
+from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, remove_volume
+from pyswarm.remote.volumes import prune as prune_volumes
+from pyswarm.specs import Driver, VolumeSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+LAYOUT = Layout(
+    columns=("Driver", "Name"),
+    others=(
+        "Labels",
+        "Links",
+        "Mountpoint",
+        "Scope",
+        "Node",
+        "Size",
+        "LastWriter",
+        "Status",
+        "Group",
+        "Availability",
+    ),
+    headers={"Name": "VOLUME NAME", "LastWriter": "LAST WRITTEN BY"},
+    quiet="Name",
+)
+
+
+OF_COPIES = ("Node", "Size", "LastWriter")
+LAYOUT_OF_COPIES = LAYOUT.showing(*LAYOUT.columns, *OF_COPIES)
+
+
+@click.group(cls=LazyGroup)
+def volume() -> None:
+    """Manage volumes."""
+
+
+NO_CSI = "volumes of CSI drivers are not: a volume is on one node, or on a share that the local driver mounts"
+
+
+def _cluster_volumes(command: Any) -> Any:
+    """docker's flags of cluster volumes, each refused."""
+    names = ("availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing")
+    for name in (*names, "topology-preferred", "topology-required", "type"):
+        command = refused_option(f"--{name}", why=NO_CSI)(command)
+    return command
+
+
+@volume.command()
+@click.argument("name", required=False, default="", metavar="[VOLUME]")
+@click.option("-d", "--driver", default="local", help="Volume driver name.")
+@click.option("--label", multiple=True, help="Set metadata for a volume.")
+@_cluster_volumes
+@click.option("--name", "named", default="", hidden=True)
+@click.option("-o", "--opt", multiple=True, help="Driver specific options (key=value).")
+@connected
+async def create(
+    client: Client,
+    name: str,
+    driver: str,
+    label: tuple[str, ...],
+    named: str,
+    opt: tuple[str, ...],
+) -> None:
+    """Create a volume; one that is there already is taken for it."""
+    if name and named:
+        raise Invalid(
+            "conflicting options: cannot specify a volume-name through both --name and as a positional arg"
+        )
+    spec = VolumeSpec(
+        name=name or named or RandomIds().new_id(),
+        labels=values.pairs(label),
+        driver=Driver(name=driver, options=values.pairs(opt)),
+    )
+    try:
+        await client.create(spec)
+    except Conflict:
+        found = await client.get(Volume, spec.name)
+        if found.spec.driver.name != driver:
+            raise
+    click.echo(spec.name)
+
+
+async def mountpoint(client: Client) -> str:
+    """The directory under which every node keeps its volumes."""
+    return f"{(await client.info()).state_dir or '/var/lib/pyswarm'}/agent/volumes"
+
+
+@volume.command("ls")
+@filter_option
+@format_option
+@quiet_option("Only display volume names.")
+@refused_option("--cluster", why=NO_CSI, flag=True)
+@connected
+async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
+    """List volumes, each copy of them with its node, its size and who wrote to it last."""
+    found = sorted(
+        await client.volumes(values.filters(filters)), key=lambda each: human.natural(each.spec.name)
+    )
+    base = "" if quiet else await mountpoint(client)
+    wanted = not quiet and (not format or format == "table" or any(f".{key}" in format for key in OF_COPIES))
+    copies = await all_copies(client, found) if wanted else ()
+    shown = [
+        row(
+            each.spec.labels,
+            Driver=each.spec.driver.name,
+            Name=each.spec.name,
+            Links="N/A",
+            Mountpoint=f"{base}/{each.spec.name}/_data",
+            Scope="local",
+            Status="N/A",
+            Group="N/A",
+            Availability="N/A",
+            **_copy(current_app(), each, copy),
+        )
+        for each in found
+        for copy in [copy for copy in copies if copy.volume == each.spec.name] or [None]
+    ]
+    click.echo(formatted(shown, LAYOUT_OF_COPIES if copies else LAYOUT, format, quiet), nl=False)
+
+
+def _copy(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
+    """The fields that tell of one copy."""
+    if copy is None:
+        return {"Node": "", "Size": "N/A", "LastWriter": ""}
+    use = copy.use(volume)
+    when = "(running)" if copy.open else human.ago(copy.written_at, app.now())
+    last = f"{copy.writer} {when}" if copy.writer else ""
+    return {
+        "Node": copy.node.description.hostname + (f" ({use})" if use else ""),
+        "Size": "N/A" if copy.size is None else human.decimal_size(copy.size),
+        "LastWriter": f"as of {human.ago(copy.copied_at, app.now()).lower()}"
+        if use and copy.copied_at
+        else last,
+    }
+
+
+@volume.command()
+@click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
+@inspect_format_option
+@connected
+async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None:
+    """Display detailed information on one or more volumes."""
+    base = await mountpoint(client)
+    copies = await copies_of(client, volumes)
+
+    def struct(found: Volume) -> Struct:
+        theirs = [copy for copy in copies if copy.volume == found.spec.name]
+        return structs.volume(found, f"{base}/{found.spec.name}/_data", theirs)
+
+    await inspection.inspect(volumes, lambda ref: client.get(Volume, ref), struct, format, strict=True)
+
+
+@volume.command()
+@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.option(
+    "--node", metavar="NODE", help='Node that has the data: tasks with the volume run there ("": on any).'
+)
+@refused_option("--availability", why=NO_CSI)
+@connected
+async def update(client: Client, ref: str, node: str | None) -> None:
+    """Say on which node a volume's data is.
+
+    The tasks that mount it run there and leave other nodes; what waits for the node that had it waits no more.
+    Nothing is copied: the volume is empty on a node that never had it.
+    """
+    if node is None:
+        raise Invalid("nothing to update: name the node with --node")
+    before = await client.get(Volume, ref)
+    found = await client.bind(before, node)
+    if found.node_id not in ("", before.node_id):
+        there = [copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id]
+        warn(f"{found.spec.name}: {_begins(current_app(), found, there[0] if there else None)}")
+    click.echo(found.spec.name)
+
+
+def _begins(app: App, volume: Volume, copy: Copy | None) -> str:
+    """What the services of a volume find on its new home."""
+    if copy is None:
+        return "goes on with what the node has, or empty"
+    if volume.started_from:
+        size = "" if copy.size is None else f" of {human.decimal_size(copy.size)}"
+        return f"goes on from a copy{size} as of {human.ago(volume.started_from, app.now()).lower()}"
+    held = (
+        "what the node has" if copy.size is None else f"the {human.decimal_size(copy.size)} that the node has"
+    )
+    return f"goes on with {held}{_last_written(app, copy)}"
+
+
+def _last_written(app: App, copy: Copy) -> str:
+    return f", last written by {copy.writer} {human.ago(copy.written_at, app.now())}" if copy.writer else ""
+
+
+@volume.command()
+@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.argument("node", metavar="NODE", shell_complete=complete("node"))
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is there.")
+@connected
+async def move(client: Client, ref: str, node: str, detach: bool) -> None:
+    """Move a volume to another node, with its data.
+
+    They are copied while the services that have the volume run; these are stopped for the rest alone, and start on the
+    other node. Volumes that the same services have besides come along.
+    """
+    await _arrival(client, await client.move(await client.get(Volume, ref), node), detach=detach)
+
+
+async def _arrival(client: Client, found: Volume, *, detach: bool) -> None:
+    """Say how far a volume is on its way, until it is there."""
+    if not detach:
+        await arrived(client, found, lambda phase: warn(f"{found.spec.name}: {phase}"))
+    click.echo(found.spec.name)
+
+
+@volume.command("backup")
+@click.argument("refs", metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume"))
+@connected
+async def back_up(client: Client, refs: tuple[str, ...]) -> None:
+    """Back up volumes now, to where their `x-pyswarm: {backup: ...}` says.
+
+    The services go on, but for the moment that a backup is of. Besides, volumes are backed up by themselves as often as
+    that says.
+    """
+    failures = inspection.Failures()
+    for ref in refs:
+        with failures.kept():
+            found = await backed_up(client, await client.get(Volume, ref))
+            click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
+    failures.finish()
+
+
+@volume.command()
+@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.option("--snapshot", default="latest", show_default=True, help="Backup to go back to.")
+@click.option("--node", default="", metavar="NODE", help="Node to restore it on; its home by default.")
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is there.")
+@connected
+async def restore(client: Client, ref: str, snapshot: str, node: str, detach: bool) -> None:
+    """Go back to a backup of a volume.
+
+    Its services go on until the backup has come, and start again on it. What the volume held is kept as a volume of
+    its own.
+    """
+    found = await client.restore(await client.get(Volume, ref), snapshot, node)
+    await _arrival(client, found, detach=detach)
+
+
+@volume.command("rm")
+@click.argument("volumes", nargs=-1, required=True, shell_complete=complete("volume"))
+@click.option("-f", "--force", is_flag=True, help="Force the removal of one or more volumes.")
+@connected
+async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
+    """Remove one or more volumes, and their data on every node."""
+
+    app = current_app()
+
+    async def one(ref: str) -> None:
+        try:
+            found = await client.get(Volume, ref)
+        except NotFound:
+            if force:
+                return
+            raise
+        for copy in await remove_volume(client, found, force=force):
+            if copy.size is not None:
+                told = _copy(app, found, copy)
+                last = f", {told['LastWriter']}" if copy.copied_at else _last_written(app, copy)
+                warn(f"{found.spec.name}: {told['Size']} on {told['Node']}{last}")
+
+    await inspection.remove_each(volumes, one)
+
+
+@volume.command()
+@click.option(
+    "-a", "--all", "everything", is_flag=True, help="Remove all unused volumes, not just anonymous ones."
+)
+@prune_filter_option
+@click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
+@connected
+async def prune(client: Client, everything: bool, filters: tuple[str, ...], force: bool) -> None:
+    """Remove volumes that nothing uses, on every node."""
+    everything = everything or any(each in ("all=1", "all=true") for each in filters)
+    chosen = pruning.chosen(
+        [each for each in filters if not each.startswith("all=")], current_app().now(), until=False
+    )
+    kind = "all" if everything else "anonymous"
+    if not pruning.confirmed(f"{kind} local volumes not used by at least one container.", force):
+        return
+    failures = inspection.Failures()
+    done = await prune_volumes(client, chosen, named=everything, trying=failures.kept)
+    pruning.tell("Volumes", done["deleted"])
+    click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")
+    failures.finish()

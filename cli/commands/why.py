@@ -1,0 +1,85 @@
+"""`pyswarm why`: what is the matter with a service, a task, a node or a stack, since when, and what to do."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import current_app
+from cli.commands.completion import complete
+from cli.lazy import GoCommand
+from cli.output.wrap import paragraph
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import NotFound
+from pyswarm.objects import Node, Service, Task, Volume
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status import diagnosis
+from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.up_to_date import Known
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command(cls=GoCommand)
+@click.argument(
+    "names", nargs=-1, metavar="[SERVICE|TASK|NODE|VOLUME|STACK]...", shell_complete=complete("service")
+)
+def why(names: tuple[str, ...]) -> int:
+    """Tell what is wrong with a service, task, node, volume or stack, since when, and what to do.
+
+    Without a name: with all of them. The exit code is 1 where something is wrong."""
+    app = current_app()
+
+    async def ask(client: Client) -> list[Answer]:
+        cluster = await _look(client, app.now())
+        answers = [each for name in names for each in await _of(client, name, cluster)]
+        answers = answers if names else diagnosis.everything(cluster)
+        for answer in answers:
+            await _show(client, answer)
+        return answers
+
+    return int(not all(answer.well for answer in app.run(ask)))
+
+
+async def _look(client: Client, now: float) -> Cluster:
+    known = Known(
+        nodes={each.id: each for each in await client.nodes()},
+        services={each.id: each for each in await client.services()},
+    )
+    return Cluster(known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes())
+
+
+async def _of(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
+    """What to say of the thing of that name: a stack, a service, a node, a task or a volume, in this order."""
+    if any(each.spec.labels.get(STACK_LABEL) == name for each in cluster.known.services.values()):
+        return diagnosis.stack(name, cluster)
+    with suppress(NotFound):
+        return [diagnosis.service(await client.get(Service, name), cluster)]
+    with suppress(NotFound):
+        return [diagnosis.node(await client.get(Node, name), cluster)]
+    with suppress(NotFound):
+        return [diagnosis.task(await client.get(Task, name), cluster)]
+    with suppress(NotFound):
+        return [diagnosis.volume(await client.get(Volume, name), cluster)]
+    names = [each.spec.name for each in (*cluster.known.services.values(), *cluster.volumes)]
+    names += map(cluster.host, cluster.known.nodes)
+    raise NotFound(f"no such service, task, node, volume or stack: {name}{did_you_mean(name, names)}")
+
+
+async def _show(client: Client, answer: Answer) -> None:
+    from pyswarm.status.convergence.wait import last_lines
+
+    first, *more = answer.said
+    click.echo(paragraph(f"{answer.about}: {first}", rest="  "))
+    for text in more:
+        click.echo(paragraph(text, "  ", "  "))
+    lines = await last_lines(client, answer.log_of) if answer.log_of else []
+    if lines:
+        click.echo("  Its last words:")
+        click.echo("\n".join(f"    {line}" for line in lines[-5:]))
+    for text in answer.todo:
+        click.echo(paragraph(text, "  > ", "    "))

@@ -1,0 +1,54 @@
+"""What `pyswarm doctor --fix` puts right: nothing that could lose data, stop a container or cut a connection."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.machine import initializing, setup
+from node_agent.health.facts import LINKS
+from pyswarm.api.node_commands import RepairNetwork
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.host import daemons, nodeconfig, supervisor
+from pyswarm.objects import Node, NodeState
+from pyswarm.remote.node_client import ask
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+def here(state: Path) -> None:
+    """This machine, whether it is a node or not."""
+    if os.geteuid() != 0:
+        raise Invalid("putting things right needs root: try again with sudo")
+    subprocess.run(["modprobe", "-a", *LINKS, "br_netfilter"], capture_output=True, check=False)
+    if names := setup.missing():
+        setup.install()
+        click.echo(f"installed {', '.join(names)}")
+    if not (state / "node.json").exists():
+        return
+    config = nodeconfig.load(state)
+    if not supervisor.holder(config.run / "agent.lock"):
+        daemons.start(config)
+        initializing.wait_up(config)
+        click.echo("started the node's daemons")
+
+
+async def there(client: Client, nodes: Iterable[Node]) -> None:
+    """The kernel's links, addresses and packet rules of nodes that answer."""
+    for node in nodes:
+        if node.status.state != NodeState.READY:
+            continue
+        name = node.description.hostname or node.id
+        try:
+            made = await ask(client, RepairNetwork(), node=node.id)
+        except PyswarmError as error:
+            click.echo(f"{name}: {error}")
+            continue
+        for what in made:
+            click.echo(f"{name}: put right: {what}")

@@ -1,0 +1,128 @@
+"""Waiting for services to converge, in sight: bars that are redrawn on a terminal, lines elsewhere.
+
+Everything goes to standard error, so that what a command answers (an id, JSON) stays alone on its output.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, TextIO
+
+from pyswarm.clock import Clock
+from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.convergence.wait import MOST_REASONS, Wait, converged, last_words, reason_of
+from pyswarm.status.pending_reasons import steady
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+BAR = 30
+
+
+async def wait(client: Client, what: Wait, clock: Clock) -> None:
+    """Show how far the services are until they have converged; see `converged` for what it raises."""
+    view = _view(sys.stderr, what.quiet)
+    try:
+        await converged(client, what, clock, view)
+    finally:
+        view.close()
+
+
+class _View:
+    """Shows nothing: `--quiet`."""
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        del found, waiting
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        del found
+
+    def close(self) -> None:
+        pass
+
+
+class _Lines(_View):
+    """A line for each change of a service; that a restart is a second nearer is none."""
+
+    def __init__(self, out: TextIO) -> None:
+        self._out = out
+        self._said: dict[str, str] = {}
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        del waiting
+        for each in found:
+            text = f"{each.name}: {each.running}/{each.desired} {each.verb}"
+            reasons = "; ".join(reason_of(lag) for lag in each.lagging[:MOST_REASONS])
+            text += f" ({reasons})" if reasons else ""
+            if self._said.get(each.name) != steady(text):
+                self._said[each.name] = steady(text)
+                print(text, file=self._out, flush=True)
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        for line in last_words(found):
+            print(line, file=self._out, flush=True)
+
+
+class _Bars(_View):
+    """A block of lines that is drawn over itself."""
+
+    def __init__(self, out: TextIO) -> None:
+        self._out = out
+        self._drawn = 0
+        self._out.write("\x1b[?25l")
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        width, height = shutil.get_terminal_size()
+        lines = block(found, waiting, width, max(height - 2, len(found)))
+        self._draw(lines)
+
+    def _draw(self, lines: Sequence[str]) -> None:
+        up = f"\x1b[{self._drawn}A" if self._drawn else ""
+        body = "".join(f"\x1b[2K{line}\n" for line in lines)
+        self._out.write(f"{up}{body}\x1b[J")
+        self._out.flush()
+        self._drawn = len(lines)
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        width, _ = shutil.get_terminal_size()
+        lines = block(found, 0.0, width, len(found))[: len(found)]
+        self._draw([*lines, *last_words(found)])
+
+    def close(self) -> None:
+        self._out.write("\x1b[?25h")
+        self._out.flush()
+
+
+def _view(out: TextIO, quiet: bool) -> _View:
+    if quiet:
+        return _View()
+    terminal = out.isatty() and os.environ.get("TERM", "dumb") != "dumb"
+    return _Bars(out) if terminal else _Lines(out)
+
+
+def bar(done: int, desired: int, width: int = BAR) -> str:
+    """`[=====>    ]`."""
+    filled = width if not desired else width * done // desired
+    head = "" if filled >= width else ">"
+    return "[" + ("=" * filled + head).ljust(width)[:width] + "]"
+
+
+def block(found: Sequence[Progress], waiting: float, width: int, height: int) -> list[str]:
+    """The lines to draw: a bar per service, what its slots wait for, and the wait for stability."""
+    name = max((len(each.name) for each in found), default=0)
+    lines: list[str] = []
+    spare = height - len(found)
+    for each in found:
+        count = f"{each.running}/{each.desired}"
+        lines.append(
+            f"{each.name.ljust(name)}  {bar(each.running, each.desired)} {count} {each.verb}"[:width]
+        )
+        reasons = each.lagging[: max(0, min(MOST_REASONS, spare))]
+        spare -= len(reasons)
+        lines += [f"{' ' * name}    {reason_of(lag)}"[:width] for lag in reasons]
+    if waiting > 0 and all(each.verdict == "stable" for each in found):
+        lines.append(f"verify: Waiting {waiting:.0f} seconds to verify that tasks are stable..."[:width])
+    return lines

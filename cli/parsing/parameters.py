@@ -1,0 +1,30 @@
+"""Kinds of values that several commands' options take, as click's types."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+import click
+
+from pyswarm.docker.time_parsing import duration
+from pyswarm.errors import Invalid
+
+
+class Parsed(click.ParamType):  # pyright: ignore[reportMissingTypeArgument] - generic only since click 8.4
+    """A value read by a function of our own; a word that it refuses is wrong usage."""
+
+    def __init__(self, name: str, read: Callable[[str], Any]) -> None:
+        self.name = name
+        self.read = read
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if not isinstance(value, str):
+            return value
+        try:
+            return self.read(value)
+        except Invalid as error:
+            self.fail(str(error), param, ctx)
+
+
+DURATION = Parsed("duration", duration)

@@ -1,0 +1,394 @@
+"""Containers made by hand: start, stop, change, remove. Each is a service of one task on this manager's node.
+
+What belongs to a service of the cluster is told to stop or to start anew as docker would do it, and gets the successor
+that its service says; whatever else would change it is refused with the service's command that does it.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from signal import SIGKILL
+
+from aiohttp import web
+
+from engine_api.containers import extra_fields as asked
+from engine_api.containers import host_config, naming, validation
+from engine_api.containers.attach import KEY as ATTACHED
+from engine_api.containers.followers import served
+from engine_api.containers.logs_stats import find, live, refreshed
+from engine_api.containers.store import by_hand, changeable
+from engine_api.containers.view import Container, containers, exit_code
+from engine_api.containers.watch import PATIENCE, NotStarted, end, removal, seen, started
+from engine_api.events.local_events import in_container
+from engine_api.http.lists import encoded
+from engine_api.http.request import Call, Route, answer, begun, done
+from engine_api.structs.fields import as_object
+from pyswarm.api.node_commands import (
+    ForgetContainer,
+    Kill,
+    Pause,
+    PruneContainers,
+    RemoveVolume,
+    Restart,
+    Sizes,
+    StopLike,
+    UpdateContainer,
+)
+from pyswarm.client import Client
+from pyswarm.concurrency import beside, until_first
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.docker.pruning import chosen
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import Service, TaskStatus
+from pyswarm.remote import node_client
+from pyswarm.remote.volumes import mounted
+from pyswarm.specs import ServiceSpec
+from pyswarm.status.container_state import LIVE, began
+
+NO_BODY = 7
+"""Bytes of a body that says nothing, as dockerd counts: `null` or `{}`, and some blanks."""
+OF_CONTAINER = "pyswarm.container"
+"""On a config that holds a file which an earlier release copied into a container before its start: the container's
+id."""
+
+
+# ------------------------------------------------------------------------------------------- start
+
+
+async def start(call: Call) -> web.Response:
+    container = await find(call.client, call.part("id"))
+    if (call.request.content_length or 0) > NO_BODY:
+        raise Invalid(
+            "starting container with non-empty request body is not possible: say it when it is created"
+        )
+    if container.state == "paused":
+        raise Conflict("cannot start a paused container, try unpause instead")
+    if container.running:
+        return done(304)
+    service = by_hand(container, "its service starts it")
+    await begin(call, container, service)
+    return done(204)
+
+
+async def begin(call: Call, container: Container, service: Service) -> None:
+    """Start a container that does not run. A client that waits for it is let in before the first word is said. Raises
+    NotStarted, and leaves it stopped."""
+    first = (
+        bool(call.request.app[ATTACHED].at(container.id)) and service.spec.task.restart.condition == "none"
+    )
+
+    def starting(spec: ServiceSpec) -> ServiceSpec:
+        inner = replace(spec.task.container, attach_first=first)
+        return replace(spec, stopped=False, task=replace(spec.task, container=inner))
+
+    changed = await call.client.amend(service, starting, force=container.task is not None)
+    try:
+        await started(call.client, changed, container.task)
+    except NotStarted:
+        with suppress(NotFound):
+            if container.auto_remove:
+                await discard(call.client, await refreshed(call.client, changed), changed, volumes=True)
+            else:
+                await call.client.amend(changed, _stopped)
+        raise
+
+
+def _stopped(spec: ServiceSpec) -> ServiceSpec:
+    return replace(spec, stopped=True)
+
+
+# ------------------------------------------------------------------------------------------- wait
+
+
+async def wait(call: Call) -> web.StreamResponse:
+    """The exit code, when it is known. The headers go out at once: clients start the container after them."""
+    condition = call.text("condition") or "not-running"
+    if condition not in ("not-running", "next-exit", "removed"):
+        raise Invalid(f'invalid condition: "{condition}"')
+    client, container = call.client, await find(call.client, call.part("id"))
+    response = await begun(call, "application/json")
+    error: dict[str, object] = {}  # of a start that fails later, `start` tells
+    if condition == "not-running" and not container.running:
+        status = container.status
+        error = {"Error": {"Message": status.err}} if status.err and not began(status) else {}
+    elif condition == "removed" and container.service is not None:
+        status = await _until_removed(client, container, container.service)
+    else:
+        status = await end(client, container)
+    await response.write(encoded({"StatusCode": exit_code(status), **error}) + b"\n")
+    await response.write_eof()
+    return response
+
+
+async def _until_removed(client: Client, container: Container, service: Service) -> TaskStatus:
+    """The last status of a container that is removed; one that is to go at its end is removed here."""
+    async with beside(end(client, container), removal(client, service)) as (ended, gone):
+        await until_first(ended, gone)
+        if ended.done() and container.auto_remove:
+            with suppress(NotFound):
+                await client.remove("service", service.id)
+        await gone
+        return await ended if ended.done() else container.status
+
+
+# ------------------------------------------------------------------------------------------- stop, kill, restart
+
+
+async def stop(call: Call) -> web.Response:
+    container = await find(call.client, call.part("id"))
+    if container.state == "restarting" and container.service is not None:
+        await call.client.amend(container.service, _stopped)
+        return done(204)
+    if not container.running:
+        return done(304)
+    await _stop(call.client, container, _grace(call), _how(call))
+    await discard_if_over(call.client, container)
+    return done(204)
+
+
+async def discard_if_over(client: Client, container: Container) -> None:
+    """Remove a container that is to go at its end, if it has ended. Else it lingers, for clients that ask for its logs
+    and its exit code a moment late."""
+    if container.service is not None and container.auto_remove:
+        now = await refreshed(client, container.service)
+        if now.state == "exited":
+            await discard(client, now, container.service, volumes=True)
+
+
+def _how(call: Call) -> str:
+    """The signal to stop with; "" is the container's own. Raises Invalid."""
+    if name := call.text("signal"):
+        validation.signal(name)
+    return name
+
+
+def _grace(call: Call) -> float | None:
+    """Seconds until SIGKILL; None is the container's own, a negative number waits for ever."""
+    return float(call.number("t")) if call.text("t") else None
+
+
+async def _stop(client: Client, container: Container, grace: float | None, how: str) -> None:
+    """Stop a container by the signal `how` ("": its own), and return when it has ended."""
+    async with beside(end(client, container)) as (ended,):
+        if container.service is not None:
+            if container.task is not None and (how or grace is not None):
+                asked = StopLike(task=container.task.id, signal=how, timeout=grace)
+                await node_client.ask(client, asked, node=container.node)
+            await client.amend(container.service, _stopped)
+        else:
+            await signal(client, container, how or container.spec.container.stop_signal or "SIGTERM")
+            own = container.spec.container.stop_grace_period
+            seconds = grace if grace is not None else 10.0 if own is None else own
+            await until_first(ended, timeout=seconds if seconds >= 0 else None)
+            if not ended.done():
+                await signal(client, container, "SIGKILL")
+        await ended
+
+
+async def signal(client: Client, container: Container, name: str) -> None:
+    """Send a signal to the main process; none to a container that ended meanwhile."""
+    if container.task is not None:
+        with suppress(NotFound):
+            await node_client.ask(
+                client, Kill(task=container.task.id, signal=name), node=container.task.node_id
+            )
+
+
+async def kill(call: Call) -> web.Response:
+    """Send a signal; after one that nobody survives the container has ended when this is answered."""
+    ref = call.part("id")
+    container = await find(call.client, ref)
+    name = call.text("signal") or "SIGKILL"
+    number = validation.signal(name)
+    if container.state == "restarting" and container.service is not None:
+        return await stop(call)
+    try:
+        live(container)
+    except Conflict as error:
+        raise Conflict(f"cannot kill container: {ref}: {error}") from None
+    in_container(call, container, "kill", signal=str(number))
+    if number != SIGKILL:
+        await signal(call.client, container, name)
+        return done(204)
+    async with beside(end(call.client, container)) as (ended,):
+        await signal(call.client, container, name)
+        if container.service is not None and container.spec.restart.condition != "none":
+            # docker does not restart what was killed by hand
+            await call.client.amend(container.service, _stopped)
+        await until_first(ended, timeout=PATIENCE)
+    await discard_if_over(call.client, container)
+    return done(204)
+
+
+async def restart(call: Call) -> web.Response:
+    """Stop and start in place, so that what was written stays; one that does not run is started."""
+    container = await find(call.client, call.part("id"))
+    if not container.running:
+        await begin(call, container, by_hand(container, "its service starts it"))
+        return done(204)
+    task = live(container)
+    question = Restart(task=task.id, timeout=_grace(call), signal=_how(call))
+    try:
+        await node_client.ask(call.client, question, node=task.node_id)
+    except Unavailable:
+        # An agent that was started since then cannot do it in place. The container's files stay in any case.
+        if container.service is None or container.auto_remove or container.older:
+            raise
+        await _stop(call.client, container, _grace(call), call.text("signal"))
+        container = await refreshed(call.client, container.service)
+        await begin(call, container, by_hand(container, "its service starts it"))
+        return done(204)
+    await seen(call.client, task, lambda now: now.started_at != task.status.started_at)
+    return done(204)
+
+
+async def _paused(call: Call, paused: bool) -> web.Response:
+    """Freeze the processes or let them go on, whoever's container it is."""
+    container = await find(call.client, call.part("id"))
+    task = live(container)
+    if task.status.paused == paused:
+        raise Conflict(f"Container {container.id} is {'already' if paused else 'not'} paused")
+    await node_client.ask(call.client, Pause(task=task.id, paused=paused), node=task.node_id)
+    await seen(call.client, task, lambda now: now.paused == paused)
+    return done(204)
+
+
+# ------------------------------------------------------------------------------------------- rename, remove
+
+
+async def rename(call: Call) -> web.Response:
+    container = await find(call.client, call.part("id"))
+    name = call.text("name").removeprefix("/")
+    if not name:
+        raise Invalid("Neither old nor new names may be empty")
+    if name == container.name:
+        raise Invalid("Renaming a container with the same name as its current name")
+    naming.check(name)
+    service = by_hand(container, "it is called after its service")
+    async with naming.taking(call.client, name):
+        await call.client.amend(service, lambda spec: replace(spec, name=name))
+    return done(204)
+
+
+async def unlink(call: Call) -> web.Response:
+    """`docker rm --link PARENT/ALIAS`: take a link away, and never a container."""
+    if not call.flag("link"):
+        raise NotFound(f"No such container: {call.part('id')}")
+    whole = f"{call.request.match_info.get('parent', '')}/{call.part('id')}"
+    parent, _, alias = whole.strip("/").rpartition("/")
+    if not parent:
+        raise Conflict("Conflict, cannot remove the default link name of the container")
+    container = await find(call.client, parent)
+    service = by_hand(container, "its service has no links")
+    kept = tuple(each for each in container.spec.container.links if each.rpartition(":")[2] != alias)
+    if len(kept) == len(container.spec.container.links):
+        raise NotFound(f"Cannot get link {alias} of container {parent}")
+
+    def without(spec: ServiceSpec) -> ServiceSpec:
+        inner = replace(spec.task.container, links=kept)
+        rest = asked.without(spec.asked, ("Links",))
+        return replace(spec, asked=rest, task=replace(spec.task, container=inner))
+
+    await call.client.amend(service, without)
+    return done(204)
+
+
+async def remove(call: Call) -> web.Response:
+    if call.flag("link"):
+        return await unlink(call)
+    client, container = call.client, await find(call.client, call.part("id"))
+    if container.state in LIVE and not call.flag("force"):
+        way_out = ": stop the container before removing or force remove"
+        if container.state == "paused":
+            way_out = " and must be unpaused first"
+        raise Conflict(f'cannot remove container "{container.name}": container is {container.state}{way_out}')
+    if container.service is None and container.running:
+        await signal(client, container, "SIGKILL")
+        return done(204)
+    service = by_hand(container, "`service rm` removes them all; its record goes by itself")
+    await discard(client, container, service, volumes=call.flag("v"))
+    return done(204)
+
+
+async def discard(client: Client, container: Container, service: Service, *, volumes: bool) -> None:
+    """Remove a container at once, and return when it is gone; `volumes`: those without a name too."""
+    if not container.running:
+        await served(container.id)
+    runs = await client.tasks([("service", service.id)])
+    with suppress(NotFound):
+        await client.remove("service", service.id)
+    if container.running:
+        await signal(client, container, "SIGKILL")
+    await removal(client, service)
+    await node_client.removal(client, runs)
+    if container.task is None:
+        with suppress(PyswarmError):
+            await node_client.ask(client, ForgetContainer(container=container.id), node=container.node)
+    for config in await client.configs([("label", f"{OF_CONTAINER}={service.id}")]):
+        with suppress(NotFound):
+            await client.remove("config", config.id)
+    own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
+    if volumes and own:
+        for name in sorted(own - await mounted(client)):
+            with suppress(PyswarmError):
+                await node_client.ask(client, RemoveVolume(name=name), node=container.node)
+
+
+async def prune(call: Call) -> web.Response:
+    """Remove this node's containers made by hand that do not run."""
+    meant = chosen(call.filters(), call.backend.clock.now())
+    gone: list[str] = []
+    found = containers(await call.client.services(), await call.client.tasks())
+    sizes: dict[str, int] = {}
+    with suppress(PyswarmError):
+        await node_client.ask(call.client, PruneContainers(keep=tuple(each.id for each in found)))
+        sizes = await node_client.ask(call.client, Sizes())
+    for each in found:
+        if each.service is None or each.state not in ("created", "exited"):
+            continue
+        if each.node in ("", call.backend.config.node_id) and meant.takes(
+            each.spec.container.labels, each.created
+        ):
+            await discard(call.client, each, each.service, volumes=False)
+            gone.append(each.id)
+    return answer({"ContainersDeleted": gone, "SpaceReclaimed": sum(sizes.get(id, 0) for id in gone)})
+
+
+async def update(call: Call) -> web.Response:
+    """Other limits and another restart policy, while it runs or not."""
+    container = await find(call.client, call.part("id"))
+    service = changeable(container, "`docker service update` changes its limits")
+    changes = host_config.said(as_object(await call.body(), "body"))
+    task = host_config.updated(service.spec.task, changes)
+    if container.auto_remove and task.restart.condition != "none":
+        raise Conflict("Restart policy cannot be updated because AutoRemove is enabled for the container")
+    shown = host_config.host_config(task, (), "")
+
+    def changed(spec: ServiceSpec) -> ServiceSpec:
+        now = replace(spec.task, resources=task.resources, restart=task.restart)
+        return replace(spec, task=now, asked=asked.updated(spec.asked, changes, shown))
+
+    if container.running:
+        running = replace(container, service=replace(service, spec=changed(service.spec)))
+        await node_client.ask(call.client, UpdateContainer(**running.reference()), node=container.node)
+    await call.client.amend(service, changed)
+    in_container(call, container, "update")
+    return answer({"Warnings": []})
+
+
+ROUTES = (
+    Route("POST", "/containers/prune", prune),
+    Route("POST", "/containers/{id}/kill", kill),
+    Route("POST", "/containers/{id}/pause", partial(_paused, paused=True)),
+    Route("POST", "/containers/{id}/unpause", partial(_paused, paused=False)),
+    Route("POST", "/containers/{id}/rename", rename),
+    Route("POST", "/containers/{id}/restart", restart),
+    Route("POST", "/containers/{id}/start", start),
+    Route("POST", "/containers/{id}/stop", stop),
+    Route("POST", "/containers/{id}/wait", wait),
+    Route("DELETE", "/containers/{id}", remove),
+    Route("DELETE", "/containers/{parent:.+}/{id}", unlink),
+    Route("POST", "/containers/{id}/update", update),
+)

@@ -1,0 +1,1 @@
+"""`docker events`: cluster changes and local actions in Docker's event format."""

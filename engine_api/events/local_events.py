@@ -1,0 +1,149 @@
+"""What clients do to this manager's node through the API, as events: with images and volumes, and in containers. The
+managers' own objects do not tell of it, so it is heard here."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, cast
+
+from aiohttp import web
+
+from engine_api.containers.view import Container
+from engine_api.events.to_json import Message, container_message, membership, message
+from engine_api.http.request import Call
+from pyswarm.images.references import familiar, parse
+from pyswarm.objects import Network
+
+Told = tuple[str, str, str, Mapping[str, str]]
+"""Type, action, id and attributes."""
+KEPT = 256
+"""Events that are remembered for clients that ask for the past: as many as docker does."""
+
+
+class Deeds:
+    """Between those who do something and those who listen."""
+
+    def __init__(self) -> None:
+        self._listeners: set[asyncio.Queue[Message]] = set()
+        self._past: deque[Message] = deque(maxlen=KEPT)
+
+    def tell(self, message: Message) -> None:
+        self._past.append(message)
+        for queue in self._listeners:
+            queue.put_nowait(message)
+
+    def since(self, moment: float) -> list[Message]:
+        """What is still remembered of the time from then on."""
+        return [each for each in self._past if each["timeNano"] >= moment * 1e9]
+
+    @contextmanager
+    def listen(self) -> Generator[AsyncIterator[Message]]:
+        """The messages of the time of the block."""
+        queue: asyncio.Queue[Message] = asyncio.Queue()
+        self._listeners.add(queue)
+
+        async def messages() -> AsyncIterator[Message]:
+            while True:
+                yield await queue.get()
+
+        try:
+            yield messages()
+        finally:
+            self._listeners.discard(queue)
+
+
+KEY = web.AppKey("deeds", Deeds)
+
+
+def in_container(call: Call, container: Container, action: str, **attributes: str) -> None:
+    """Tell of something that was done to a container."""
+    told = container_message(container, action, call.backend.clock.now(), attributes)
+    call.request.app[KEY].tell(told)
+
+
+def tell(call: Call, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
+    """Tell of anything else that was done on this node."""
+    now = call.backend.clock.now()
+    call.request.app[KEY].tell(message(kind, action, id, attributes, now, "local"))
+
+
+def to_image(call: Call, action: str, id: str, name: str = "") -> None:
+    """Tell of what was done to an image; without a name it is called by its id."""
+    id = id if id.startswith("sha256:") else f"sha256:{id}"
+    tell(call, "image", action, id, {"name": name or id})
+
+
+def on_network(call: Call, network: Network, action: str, container: Container) -> None:
+    """Tell of a container that came to a network or left it while it runs."""
+    tell(call, "network", action, network.id, membership(network, container))
+
+
+# ------------------------------------------------------------------------------------------- by their answers
+
+
+def _pulled(call: Call, answer: Any) -> Iterator[Told]:
+    if name := call.text("fromImage"):
+        tag = call.text("tag")
+        yield _by_name("pull", f"{name}{'@' if ':' in tag else ':'}{tag}" if tag else name)
+
+
+def _pushed(call: Call, answer: Any) -> Iterator[Told]:
+    yield _by_name("push", call.part("name") + (f":{call.text('tag')}" if call.text("tag") else ""))
+
+
+def _by_name(action: str, text: str) -> Told:
+    """docker's id of an image on its way is its name."""
+    return "image", action, familiar(text), {"name": familiar(parse(text).repository)}
+
+
+def _removed(call: Call, answer: Any) -> Iterator[Told]:
+    rows = cast("list[Mapping[str, str]]", answer)
+    gone = next((row["Deleted"] for row in rows if "Deleted" in row), "")
+    for row in rows:
+        id = row.get("Deleted") or gone or row.get("Untagged", "")
+        yield "image", "delete" if "Deleted" in row else "untag", id, {"name": id}
+
+
+def _destroyed(call: Call, answer: Any) -> Iterator[Told]:
+    yield "volume", "destroy", call.part("name"), {"driver": "local"}
+
+
+def _made(call: Call, answer: Any) -> Iterator[Told]:
+    yield "volume", "create", answer["Name"], {"driver": answer["Driver"]}
+
+
+def _pruned(kind: str) -> Callable[[Call, Any], Iterator[Told]]:
+    def told(call: Call, answer: Any) -> Iterator[Told]:
+        yield kind, "prune", "", {"reclaimed": str(answer.get("SpaceReclaimed", 0))}
+
+    return told
+
+
+ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[Told]]] = {
+    ("POST", "/images/create"): _pulled,
+    ("POST", "/images/{name:.+}/push"): _pushed,
+    ("DELETE", "/images/{name:.+}"): _removed,
+    ("POST", "/volumes/create"): _made,
+    ("DELETE", "/volumes/{name}"): _destroyed,
+    ("POST", "/containers/prune"): _pruned("container"),
+    ("POST", "/images/prune"): _pruned("image"),
+    ("POST", "/networks/prune"): _pruned("network"),
+    ("POST", "/volumes/prune"): _pruned("volume"),
+    ("POST", "/build/prune"): _pruned("builder"),
+}
+"""What an answered request has done, where the answer says it."""
+
+
+def answered(call: Call, route: tuple[str, str], response: web.StreamResponse) -> None:
+    """Tell of what a request has done."""
+    told = ROUTES.get(route)
+    if told is None or response.status >= 400:
+        return
+    body = response.body if isinstance(response, web.Response) else None
+    answer = json.loads(body) if isinstance(body, bytes) and body else None
+    for kind, action, id, attributes in told(call, answer):
+        tell(call, kind, action, id, attributes)

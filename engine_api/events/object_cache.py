@@ -1,0 +1,77 @@
+"""What is known of the cluster's objects while their changes are told as docker's events."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from engine_api.events.to_json import NOUNS, Message, Watched, message, messages, watched
+from pyswarm.api import EventMessage
+from pyswarm.client import Client, unbox
+from pyswarm.objects import Network, Service
+
+
+class Memory:
+    """What is known of the cluster's objects while their changes are told."""
+
+    def __init__(self) -> None:
+        self._watched: dict[str, Watched] = {}
+        self._names: dict[str, tuple[str, str]] = {}
+        """Kind and name."""
+        self._own: dict[str, Service] = {}
+        """Services that are containers which people made by hand."""
+        self._networks: dict[str, Network] = {}
+        self.begun = False
+        """Whether all that exists is known, so that what is new is news."""
+        self.cut = False
+        """Whether the leader was lost since: what exists is compared with what is known."""
+        self._found: set[str] = set()
+
+    async def recall(self, client: Client) -> None:
+        """What events of the past speak of."""
+        self._own = {each.id: each for each in await client.services() if each.spec.standalone}
+        self._networks = {each.id: each for each in await client.networks()}
+
+    def cut_off(self) -> None:
+        """The leader was lost."""
+        self.cut, self._found = self.begun, set()
+
+    def messages(self, event: EventMessage) -> list[Message]:
+        """What docker tells of a change."""
+        if event.action == "synced":
+            return self._forget_missing(event.time)
+        obj, before = unbox(event.object), self._watched.get(event.id)
+        if isinstance(obj, Service) and obj.spec.standalone:
+            self._own[obj.id] = obj
+        if isinstance(obj, Network):
+            self._networks[obj.id] = obj
+        if self.cut:
+            self._found.add(event.id)
+        if event.action == "exists" and self.cut:
+            now = watched(obj)
+            changed = before is None or now != before
+            event = replace(event, action="create" if before is None else "update")
+            told = messages(event, obj, before, self._own, self._networks) if changed else []
+        elif event.action == "exists":
+            told = []
+        else:
+            told = messages(event, obj, before, self._own, self._networks)
+        self._watched[event.id], self._names[event.id] = watched(obj), (event.kind, event.name)
+        if event.action == "remove":
+            self._forget(event.id)
+        return told
+
+    def _forget_missing(self, time: float) -> list[Message]:
+        """What was removed while nobody led: no more than its name is known."""
+        gone = [id for id in self._watched if id not in self._found]
+        told = [
+            message(kind, "remove", id, {"name": name}, time)
+            for id, (kind, name) in ((id, self._names[id]) for id in gone)
+            if kind in NOUNS and id not in self._own
+        ]
+        for id in gone:
+            self._forget(id)
+        return told
+
+    def _forget(self, id: str) -> None:
+        for known in (self._watched, self._names, self._own, self._networks):
+            known.pop(id, None)

@@ -1,0 +1,273 @@
+"""Changes of the cluster as the events that docker tells: those of Swarm's nouns, and those of containers, which are
+stages of tasks; pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from engine_api.containers.view import Container, labels
+from pyswarm.api import EventMessage
+from pyswarm.docker.filters import Filters, by_key, met
+from pyswarm.docker.labels import carries
+from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
+from pyswarm.specs import Mount
+
+Watched = Mapping[str, str]
+"""What an update is told of: `replicas` becomes `replicas.old` and `replicas.new`."""
+Message = dict[str, Any]
+NOUNS = ("service", "node", "network", "secret", "config")
+_STAGES = ("", "create", "start", "die")
+"""Of a container, in order."""
+FILTERS = (
+    *(
+        "config",
+        "container",
+        "daemon",
+        "event",
+        "image",
+        "label",
+        "network",
+        "node",
+        "plugin",
+        "scope",
+        "secret",
+    ),
+    *("service", "type", "volume"),
+)
+
+
+def watched(obj: Object | None) -> Watched:
+    """Of an object, as it is now."""
+    match obj:
+        case Service():
+            status = obj.update_status
+            replicas = {"replicas": str(obj.replicas)} if obj.spec.mode.kind == "replicated" else {}
+            return {
+                "image": obj.spec.task.container.image,
+                **replicas,
+                **({"updatestate": status.state} if status is not None else {}),
+                **({"name": obj.spec.name} if obj.spec.standalone else {}),
+            }
+        case Node():
+            manager = obj.manager_status
+            of_manager = (
+                {"leader": str(manager.leader).lower(), "reachability": manager.reachability}
+                if manager
+                else {}
+            )
+            state = "down" if obj.status.state == NodeState.DOWN else obj.status.state.name.lower()
+            return {"state": state, "availability": obj.spec.availability, "role": obj.role, **of_manager}
+        case Task():
+            return {
+                "stage": _stage(obj),
+                "health": obj.status.health,
+                "paused": "yes" if obj.status.paused else "",
+                "began": str(obj.status.started_at or ""),
+            }
+        case _:
+            return {}
+
+
+def _stage(task: Task) -> str:
+    status = task.status
+    if not status.container_id:
+        return ""
+    if terminal(status.state):
+        return "die" if status.started_at else "create"
+    running = status.state == TaskState.RUNNING or status.started_at
+    return "start" if running else "create"
+
+
+def messages(
+    event: EventMessage,
+    obj: Object,
+    before: Watched | None,
+    own: Mapping[str, Service] | None = None,
+    networks: Mapping[str, Network] | None = None,
+) -> list[Message]:
+    """What docker tells of one change. `before` is what was `watched` until then, None if it is not known; `own`
+    the services by id that are containers which people made by hand; `networks` those by id that are known."""
+    if isinstance(obj, Task):
+        service = (own or {}).get(obj.service_id)
+        if obj.layer and service is None:
+            return []  # the last trace of a container that is gone already
+        return _of_container(event, Container(task=obj, service=service), before, networks or {})
+    if isinstance(obj, Service) and obj.spec.standalone:
+        return _of_own(event, obj, before)
+    if event.kind not in NOUNS or (isinstance(obj, Network) and event.action == "update"):
+        return []
+    told = _changed(before, watched(obj)) if event.action == "update" and before is not None else {}
+    if event.action == "update" and isinstance(obj, Node) and not told:
+        return []  # no more than a heartbeat's figures
+    if isinstance(obj, Network) and obj.spec.scope == "local":
+        action = "destroy" if event.action == "remove" else event.action
+        attributes = {"name": event.name, "type": obj.spec.driver.name}
+        return [message("network", action, event.id, attributes, event.time, "local")]
+    return [message(event.kind, event.action, event.id, {"name": event.name, **told}, event.time)]
+
+
+def _of_own(event: EventMessage, service: Service, before: Watched | None) -> list[Message]:
+    """Of the record of a container made by hand: it is made, called anew, and removed."""
+    container = Container(task=None, service=service)
+    former = (before or {}).get("name", service.spec.name)
+    if event.action == "update" and former != service.spec.name:
+        return [container_message(container, "rename", event.time, {"oldName": f"/{former}"})]
+    actions = {"create": "create", "remove": "destroy"}
+    action = actions.get(event.action)
+    return [container_message(container, action, event.time)] if action else []
+
+
+def _changed(before: Watched, now: Watched) -> dict[str, str]:
+    found: dict[str, str] = {}
+    for name, value in now.items():
+        if before.get(name, "") != value:
+            found |= {f"{name}.old": before[name]} if name in before else {}
+            found[f"{name}.new"] = value
+    return found
+
+
+def _of_container(
+    event: EventMessage, container: Container, before: Watched | None, networks: Mapping[str, Network]
+) -> list[Message]:
+    if before is None and event.action == "update":
+        return []
+    now, former = watched(container.task), before or {"stage": "", "health": "", "paused": "", "began": ""}
+    stages = _STAGES[_STAGES.index(former["stage"]) + 1 : _STAGES.index(now["stage"]) + 1]
+    actions = [word for stage in stages for word in _steps(container, stage)]
+    if former["stage"] == now["stage"] == "start" and former["began"] != now["began"]:
+        actions += ["kill", "die", "stop", "start", "restart"]
+    if now["health"] not in ("", "starting", former["health"]):
+        actions.append(f"health_status: {now['health']}")
+    if now["paused"] != former["paused"] and now["stage"] == "start":
+        actions.append("pause" if now["paused"] else "unpause")
+    told = [each for action in actions for each in _with_causes(container, action, networks, event.time)]
+    if event.action == "remove" and now["stage"] == "start":
+        told += _taken_away(container, networks, event.time)
+    if event.action == "remove" and now["stage"] and container.service is None:
+        told.append(container_message(container, "destroy", event.time))
+    return told
+
+
+def _taken_away(container: Container, networks: Mapping[str, Network], time: float) -> list[Message]:
+    """Of one whose record goes in the moment in which it ends, so that nobody learns how: as if by the signal that it
+    was sent. One made by hand is killed, a service's is told to stop."""
+    assert container.task is not None, "it ran"
+    signal = 9 if container.service is not None else 15
+    task = replace(container.task, status=replace(container.status, exit_code=128 + signal))
+    kill = container_message(container, "kill", time, {"signal": str(signal)})
+    return [kill, *_with_causes(replace(container, task=task), "die", networks, time)]
+
+
+def _with_causes(
+    container: Container, action: str, networks: Mapping[str, Network], time: float
+) -> list[Message]:
+    """What is told of a container, after what is told of its volumes and networks then."""
+    before: list[Message] = []
+    if action == "start":
+        before = [*_volumes(container, "mount", time), *_places(container, networks, "connect", time)]
+    if action == "die":
+        before = [*_places(container, networks, "disconnect", time), *_volumes(container, "unmount", time)]
+    return [*before, container_message(container, action, time)]
+
+
+def _places(container: Container, networks: Mapping[str, Network], action: str, time: float) -> list[Message]:
+    """Of the networks that a container comes to or leaves."""
+    places = container.task.networks if container.task is not None else ()
+    known = [networks[each.network_id] for each in places if each.network_id in networks]
+    return [message("network", action, each.id, membership(each, container), time, "local") for each in known]
+
+
+def _volumes(container: Container, action: str, time: float) -> list[Message]:
+    """Of the volumes that a container begins or ends to use."""
+    return [
+        message("volume", action, each.source, _mounting(each, container, action), time, "local")
+        for each in container.spec.container.mounts
+        if each.type == "volume" and each.source
+    ]
+
+
+def membership(network: Network, container: Container) -> Mapping[str, str]:
+    """What is told of a container on a network."""
+    return {"container": container.id, "name": network.spec.name, "type": network.spec.driver.name}
+
+
+def _mounting(mount: Mount, container: Container, action: str) -> Mapping[str, str]:
+    told = {"container": container.id, "driver": "local"}
+    if action == "unmount":
+        return told
+    return {
+        **told,
+        "destination": mount.target,
+        "propagation": "",
+        "read/write": str(not mount.read_only).lower(),
+    }
+
+
+def _steps(container: Container, stage: str) -> Sequence[str]:
+    """docker's words for a container's way into a stage."""
+    status = container.status
+    if stage == "create" and container.service is not None:
+        return ()  # it was made before it was started
+    if stage != "die":
+        return (stage,)
+    stopped = status.state == TaskState.SHUTDOWN
+    return (
+        *(("kill",) if stopped else ()),
+        *(("oom",) if status.oom_killed else ()),
+        "die",
+        *(("stop",) if stopped else ()),
+    )
+
+
+def container_message(
+    container: Container, action: str, time: float, more: Mapping[str, str] | None = None
+) -> Message:
+    """What is told of a container, with the form of old first, which tools that watch containers still read."""
+    image = container.spec.container.image.partition("@")[0]
+    status = container.status
+    ran = max(0, int((status.finished_at or time) - status.started_at))
+    code = {"exitCode": str(status.exit_code or 0), "execDuration": str(ran)} if action == "die" else {}
+    signal = {"signal": "15"} if action == "kill" else {}
+    told = {**labels(container), "image": image, "name": container.name, **code, **signal, **(more or {})}
+    whole = message("container", action, container.id, told, time, "local")
+    return {"status": action, "id": container.id, "from": image, **whole}
+
+
+def message(
+    kind: str, action: str, id: str, attributes: Mapping[str, str], time: float, scope: str = "swarm"
+) -> Message:
+    return {
+        "Type": kind,
+        "Action": action,
+        "Actor": {"ID": id, "Attributes": dict(attributes)},
+        "scope": scope,
+        "time": int(time),
+        "timeNano": round(time * 1_000_000) * 1000,
+    }
+
+
+def checked(filters: Iterable[tuple[str, str]]) -> Filters:
+    """Raises Invalid for one that docker does not have."""
+    return by_key(filters, FILTERS)
+
+
+def passes(message: Message, filters: Filters) -> bool:
+    return met(filters, lambda key, value: _matches(message, key, value))
+
+
+def _matches(message: Message, key: str, value: str) -> bool:
+    if key == "label":
+        return carries(message["Actor"]["Attributes"], value)
+    if key == "event":
+        action = message["Action"]
+        return value in (action, action.partition(":")[0])
+    if key in ("type", "scope"):
+        return message["Type" if key == "type" else "scope"] == value
+    actor = message["Actor"]
+    if key == "image" and message["Type"] == "container":
+        image = actor["Attributes"]["image"]
+        return value in (image, image.rpartition(":")[0])
+    name = actor["Attributes"].get("name", "")
+    return message["Type"] == key and (value == name or actor["ID"].startswith(value))

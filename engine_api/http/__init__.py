@@ -1,0 +1,1 @@
+"""HTTP plumbing: request parsing, hijacked streams, JSON lists and API versions."""

@@ -1,0 +1,103 @@
+"""What a node says while it works, as the lines of JSON that docker's clients print."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import aclosing
+from typing import Any
+
+from aiohttp import web
+
+from engine_api.http.request import Call
+from pyswarm.api.node_commands import NodeRequest
+from pyswarm.concurrency import beside, filled
+from pyswarm.errors import PyswarmError, named
+from pyswarm.remote.node_client import Say, pieces
+
+CHUNK = 512 * 1024
+Line = Mapping[str, Any]
+_CODE = re.compile(r"returned a non-zero code: (\d+)")
+"""What a failed step of a build ended with."""
+
+
+async def told(
+    call: Call,
+    work: Callable[[Say], Awaitable[Any]],
+    line: Callable[[str], Line | None],
+    last: Callable[[Any], list[Line]],
+    worded: Callable[[str], str] = str,
+    *,
+    begun: bool = False,
+) -> web.StreamResponse:
+    """Do the work, and answer with what `lines` makes of it."""
+    return await stream(call, lines(work, line, last), worded, begun=begun)
+
+
+async def lines(
+    work: Callable[[Say], Awaitable[Any]],
+    line: Callable[[str], Line | None],
+    last: Callable[[Any], list[Line]],
+) -> AsyncGenerator[Line]:
+    """Do the work: a line for each thing that it says (None: none), then the `last` ones for its result."""
+    said: asyncio.Queue[str | None] = asyncio.Queue()
+    async with beside(work(said.put_nowait)) as (working,):
+        working.add_done_callback(lambda _: said.put_nowait(None))
+        while (text := await said.get()) is not None:
+            if (entry := line(text)) is not None:
+                yield entry
+        for entry in last(await working):
+            yield entry
+
+
+async def stream(
+    call: Call,
+    entries: AsyncGenerator[Line],
+    worded: Callable[[str], str] = str,
+    *,
+    begun: bool = False,
+) -> web.StreamResponse:
+    """Answer with lines. What fails before the first one is an error as any other, unless the answer is to have
+    `begun`; after that it is the last line. `worded` is what clients read of an error."""
+    response = web.StreamResponse(headers={"Content-Type": "application/json"})
+    if begun:
+        await response.prepare(call.request)
+
+    async def write(entry: Line) -> None:
+        await response.prepare(call.request)
+        await response.write(json.dumps(entry, separators=(",", ":")).encode() + b"\r\n")
+
+    async with aclosing(entries) as found:
+        try:
+            async for entry in found:
+                await write(entry)
+        except PyswarmError as error:
+            text = worded(str(error))
+            if not response.prepared:
+                raise named(type(error).__name__, text) from None
+            code = _CODE.search(text)
+            detail = {"code": int(code[1]), "message": text} if code is not None else {"message": text}
+            await write({"errorDetail": detail, "error": text})
+    await response.prepare(call.request)
+    await response.write_eof()
+    return response
+
+
+def body(call: Call) -> AsyncIterator[bytes]:
+    """The request's body in pieces."""
+    return filled(call.request.content, CHUNK)
+
+
+async def sent(
+    call: Call, response: web.StreamResponse, asked: NodeRequest[Any], *, node: str = ""
+) -> web.StreamResponse:
+    """Answer with the data that a node ("": this manager's) gives. What fails before its first piece is an error as any
+    other."""
+    async with aclosing(pieces(call.client, asked, node=node)) as data:
+        async for piece in data:
+            await response.prepare(call.request)
+            await response.write(piece)
+    await response.write_eof()
+    return response

@@ -1,0 +1,104 @@
+"""Raw streams to Docker's clients: a connection that is taken over from HTTP, joined to a process.
+
+A client that attaches asks for `Upgrade: tcp`; after the answer's headers both sides write as they like, and each may
+close its half. Without a terminal the two output streams share the connection in frames.
+Reference: https://docs.docker.com/reference/api/engine/version/v1.50/#tag/Container/operation/ContainerAttach
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection
+from contextlib import suppress
+
+from aiohttp import WSMsgType, web
+from aiohttp.abc import AbstractStreamWriter
+from aiohttp.web_request import BaseRequest
+
+from engine_api.http.frames import framed, media_type
+
+CHUNK = 32 * 1024
+
+
+class Taken(web.StreamResponse):
+    """What a handler answers that has talked over the connection itself."""
+
+    async def prepare(self, request: BaseRequest) -> AbstractStreamWriter | None:
+        return None
+
+    async def write_eof(self, data: bytes | bytearray | memoryview = b"") -> None:
+        return None
+
+
+class _Raw(asyncio.StreamReaderProtocol):
+    """The connection's protocol from now on; the HTTP server hears of its end."""
+
+    def __init__(self, reader: asyncio.StreamReader, former: asyncio.BaseProtocol) -> None:
+        super().__init__(reader)
+        self._former = former
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        super().connection_lost(exc)
+        self._former.connection_lost(exc)
+
+
+def take_over(request: web.Request) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """The connection that a request came on, without HTTP from now on; nothing has been answered."""
+    transport = request.transport
+    assert isinstance(transport, asyncio.Transport), "a request that is being answered has a connection"
+    reader = asyncio.StreamReader()
+    protocol = _Raw(reader, request.protocol)
+    transport.set_protocol(protocol)
+    protocol.connection_made(transport)
+    return reader, asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop())
+
+
+class Connection:
+    """A connection without HTTP. The handler that took it ends with `close()`."""
+
+    def __init__(
+        self, request: web.Request, *, terminal: bool, wanted: Collection[str] = ("stdout", "stderr")
+    ) -> None:
+        """Answers the request, so that whatever can be refused has to be before. With a `terminal` the output comes as
+        it is, else in frames, and of the streams that are `wanted` alone."""
+        self._terminal = terminal
+        self._wanted = wanted
+        self._reader, self._writer = take_over(request)
+        upgraded = request.headers.get("Upgrade", "").lower() == "tcp"
+        kind = media_type(request.path, terminal=terminal)
+        status = "101 UPGRADED" if upgraded else "200 OK"
+        more = "Connection: Upgrade\r\nUpgrade: tcp\r\n" if upgraded else ""
+        self._writer.write(f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\n{more}\r\n".encode())
+
+    async def write(self, stream: str, data: bytes) -> None:
+        if stream in self._wanted:
+            self._writer.write(data if self._terminal else framed(stream, data))
+            await self._writer.drain()
+
+    async def read(self) -> bytes:
+        """What the client sent; b"" when it has closed its half."""
+        return await self._reader.read(CHUNK)
+
+    def close(self) -> Taken:
+        """The handler's answer."""
+        self._writer.close()
+        return Taken()
+
+
+class Socket:
+    """A client at a WebSocket."""
+
+    def __init__(self, socket: web.WebSocketResponse) -> None:
+        self._socket = socket
+
+    async def write(self, stream: str, data: bytes) -> None:
+        del stream
+        with suppress(ConnectionError):
+            await self._socket.send_bytes(data)
+
+    async def read(self) -> bytes:
+        """See `pyswarm.remote.terminal_session.Person`."""
+        message = await self._socket.receive()
+        if message.type is WSMsgType.TEXT:
+            return str(message.data).encode()
+        return bytes(message.data) if message.type is WSMsgType.BINARY else b""

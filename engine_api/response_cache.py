@@ -1,0 +1,70 @@
+"""The manager's answers, kept for as long as its state stays the same.
+
+One command of Docker's asks for the same container three times, and tools ask for the same lists every few seconds. A
+call to the manager takes longer than all that dockerd does for such a request.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import Any
+
+from pyswarm.api import GetRequest, ListRequest, ListResponse
+from pyswarm.objects import KINDS
+from pyswarm.transport.revision import SharedRevision
+from pyswarm.transport.rpc import Peer, Stub, channel
+
+KEPT = 2_000
+"""Objects in all answers that are kept."""
+
+
+class _Answers:
+    """Those of one revision."""
+
+    def __init__(self) -> None:
+        self._revision = 0
+        self._kept: dict[Hashable, object] = {}
+        self._objects = 0
+
+    def get(self, revision: int, question: Hashable) -> object | None:
+        return self._kept.get(question) if revision == self._revision else None
+
+    def keep(self, revision: int, question: Hashable, answer: object) -> None:
+        objects = 1 + (_length(answer) if isinstance(answer, ListResponse) else 0)
+        if objects > KEPT:
+            return
+        if revision != self._revision or self._objects + objects > KEPT:
+            self._revision, self._kept, self._objects = revision, {}, 0
+        self._kept[question] = answer
+        self._objects += objects
+
+
+def _length(answer: ListResponse) -> int:
+    return sum(len(getattr(answer, f"{kind}s", ())) for kind in KINDS)
+
+
+class RememberingStub(Stub):
+    """Asks for an object or a list once for each person and revision."""
+
+    def __init__(self, target: str, revision: SharedRevision, timeout: float = 30.0) -> None:
+        super().__init__(channel(target), timeout)
+        self._revision = revision
+        self._answers = _Answers()
+
+    async def unary(
+        self,
+        name: str,
+        request: object,
+        *,
+        timeout: float | None = None,
+        wait: bool = False,
+        origin: Peer | None = None,
+    ) -> Any:
+        revision = self._revision.get() if isinstance(request, GetRequest | ListRequest) else 0
+        question = origin or self._origin, request
+        if revision and (known := self._answers.get(revision, question)) is not None:
+            return known
+        answer = await super().unary(name, request, timeout=timeout, wait=wait, origin=origin)
+        if revision and revision == self._revision.get():
+            self._answers.keep(revision, question, answer)
+        return answer

@@ -1,0 +1,1 @@
+"""Request handlers, one module per Docker noun. Containers and events have their own packages."""

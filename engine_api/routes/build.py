@@ -1,0 +1,202 @@
+"""POST /build: the classic builder's parameters, a context as tar, and lines as docker prints them."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from aiohttp import web
+
+from engine_api.events.local_events import to_image
+from engine_api.http.progress import Line, body, told
+from engine_api.http.request import Call, Route, answer, done
+from engine_api.routes.build_network import joined
+from engine_api.routes.registry import tagged
+from engine_api.structs import platforms
+from engine_api.structs.fields import as_labels, as_list, as_object, as_texts
+from pyswarm.api.node_commands import RED, BuildImage, InspectImage, PruneImages
+from pyswarm.docker.pruning import chosen
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.references import familiar
+from pyswarm.remote import node_client
+
+_STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
+_LAST = re.compile(r"(\[\d+/\d+\] )?COMMIT|Successfully tagged ")
+_FAILED = re.compile(r'building at STEP "RUN (.*)": (?:while running runtime: )?exit status (\d+)', re.DOTALL)
+_WORDS = (
+    (r'^no contents in ".*/(.*)"', r"the Dockerfile (\1) cannot be empty"),
+    (r'^The target (".*") was not found', r"target stage \1 could not be found"),
+    (r"^stat .*/context/(.*): no such file or directory", r"Cannot locate specified Dockerfile: \1"),
+    (r"^cannot find Containerfile or Dockerfile", "Cannot locate specified Dockerfile: Dockerfile"),
+    (
+        r'STEP "(COPY|ADD) .*checking on sources under .*/context": copier: stat: "/?(.*)": no such file',
+        r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",
+    ),
+)
+"""buildah's, which name the agent's own directories, and docker's."""
+_PLAIN = "\x1b[0m"
+"""Ends a colour."""
+_LIMITS = (
+    ("cgroupparent", "cgroup-parent"),
+    ("cpuperiod", "cpu-period"),
+    ("cpuquota", "cpu-quota"),
+    ("cpushares", "cpu-shares"),
+    ("cpusetcpus", "cpuset-cpus"),
+    ("cpusetmems", "cpuset-mems"),
+    ("memory", "memory"),
+    ("memswap", "memory-swap"),
+)
+
+
+async def build(call: Call) -> web.StreamResponse:
+    if call.text("version") == "2":
+        raise Invalid(
+            "BuildKit builds by /grpc, not here: update docker's buildx plugin, or set DOCKER_BUILDKIT=0"
+        )
+    if call.flag("squash"):
+        raise Invalid("squash is not supported: use a stage of its own, and COPY")
+    asked = await _with_cache(call, arguments(call))
+    data = body(call) if asked.context == "-" else None
+
+    def last(result: Mapping[str, Any]) -> list[Line]:
+        id = str(result["id"]).removeprefix("sha256:")
+        to_image(call, "create", id)
+        for name in asked.tags:
+            to_image(call, "tag", id, familiar(name))
+        if call.flag("q"):
+            return [{"stream": f"sha256:{id}\n"}]
+        lines: list[Line] = [{"aux": {"ID": f"sha256:{id}"}}, {"stream": f"Successfully built {id[:12]}\n"}]
+        return lines + [{"stream": f"Successfully tagged {name}\n"} for name in asked.tags]
+
+    async def built(say: node_client.Say) -> Mapping[str, Any]:
+        async with joined(call.client, asked) as wanted:
+            return await node_client.ask(call.client, wanted, data=data, say=say)
+
+    def line(text: str) -> Line | None:
+        return None if call.flag("q") else printed(text)
+
+    return await told(
+        call,
+        built,
+        line,
+        last,
+        failed,
+    )
+
+
+async def _with_cache(call: Call, asked: BuildImage) -> BuildImage:
+    """docker takes steps from the images that are named alone: where none of them is here, every step is run."""
+    if not asked.cache_from or any("=" in name for name in asked.cache_from):
+        return asked
+    for name in asked.cache_from:
+        with suppress(NotFound):
+            await node_client.ask(call.client, InspectImage(name=name))
+            return asked
+    return replace(asked, cache_from=(), no_cache=True)
+
+
+def failed(text: str) -> str:
+    """What broke a build off, as docker says it; pure."""
+    found = _FAILED.search(text)
+    if found is None:
+        reworded = (match.expand(theirs) for ours, theirs in _WORDS if (match := re.search(ours, text)))
+        return next(reworded, text)
+    command = found[1] if found[1].startswith("[") else f"/bin/sh -c {found[1]}"
+    return f"The command '{command}' returned a non-zero code: {found[2]}"
+
+
+def printed(text: str) -> Line | None:
+    """buildah's line as docker's builder writes it; None for what it says at the end, by names of its own."""
+    if _LAST.match(text):
+        return None
+    if text.startswith(RED):
+        return {"stream": f"{text}\n{_PLAIN}"}
+    step = _STEP.match(text)
+    return {"stream": f"Step {step[1]} : {step[2]}\n" if step is not None else f"{text}\n"}
+
+
+def arguments(call: Call) -> BuildImage:
+    """What the query asks for. Raises Invalid."""
+    limits = {ours: call.text(name) for name, ours in _LIMITS if call.text(name) not in ("", "0")}
+    return BuildImage(
+        context=call.text("remote") or "-",
+        dockerfile=call.text("dockerfile"),
+        tags=tuple(tagged(name) for name in call.texts("t") if name),
+        args=_build_args(call),
+        labels=as_labels(_json(call, "labels"), "labels"),
+        target=call.text("target"),
+        no_cache=call.flag("nocache"),
+        pull=call.flag("pull"),
+        network=_network(call.text("networkmode")),
+        extra_hosts=tuple(host for each in call.texts("extrahosts") for host in each.split(",") if host),
+        cache_from=tuple(as_texts(_json(call, "cachefrom"), "cachefrom")),
+        shm_size=call.number("shmsize"),
+        ulimits=_ulimits(call),
+        platforms=_platforms(call.text("platform")),
+        limits=limits,
+        auths=call.registry_auths(),
+        mark_errors=True,
+    )
+
+
+def _build_args(call: Call) -> dict[str, str]:
+    """Without those that have no value at the client: the Dockerfile's default stays."""
+    given = as_object(_json(call, "buildargs"), "buildargs")
+    return as_labels({name: value for name, value in given.items() if value is not None}, "buildargs")
+
+
+def _platforms(text: str) -> tuple[str, ...]:
+    """Raises Invalid for several: a node keeps an image for one."""
+    if "," in text:
+        raise Invalid(f"platform {text!r}: one build makes an image for one platform: build each by itself")
+    return tuple(str(each) for each in platforms.read((text,)) if each.architecture)
+
+
+def _network(mode: str) -> str:
+    """Steps are on the node's own network, where no other is named."""
+    return "" if mode in ("default", "bridge") else mode
+
+
+def _ulimits(call: Call) -> tuple[str, ...]:
+    rows = [as_object(each, "ulimits") for each in as_list(_json(call, "ulimits"), "ulimits")]
+    return tuple(f"{each.get('Name')}={each.get('Soft')}:{each.get('Hard')}" for each in rows)
+
+
+def _json(call: Call, name: str) -> Any:
+    """A parameter that holds JSON."""
+    text = call.text(name)
+    try:
+        return json.loads(text) if text else None
+    except (ValueError, RecursionError):
+        raise Invalid(f"{name} must be JSON, not {text!r}") from None
+
+
+async def prune(call: Call) -> web.Response:
+    """The steps that builds left are images without a name."""
+    pairs = (("until" if key == "unused-for" else key, value) for key, value in call.filters())
+    meant = chosen(pairs, call.backend.clock.now())
+    asked = PruneImages(
+        steps="all" if call.flag("all") else "old",
+        before=meant.before,
+        labels=meant.labels,
+        without=meant.without,
+    )
+    result = await node_client.ask(call.client, asked)
+    return answer({"CachesDeleted": result["deleted"], "SpaceReclaimed": result["reclaimed"]})
+
+
+async def cancel(call: Call) -> web.Response:
+    """Builds end with their connections; dockerd, too, answers so for one that it does not know."""
+    del call
+    return done()
+
+
+ROUTES = (
+    Route("POST", "/build/cancel", cancel),
+    Route("POST", "/build", build),
+    Route("POST", "/build/prune", prune),
+)

@@ -1,0 +1,66 @@
+"""Builds on a network of one's own (`docker build --network NAME`): the steps share that of a container there."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from typing import cast
+
+from engine_api.containers import host_config
+from engine_api.containers.lifecycle import discard
+from engine_api.containers.logs_stats import find, live, refreshed
+from engine_api.containers.watch import started
+from pyswarm.api.node_commands import BuildImage, RemoveImages
+from pyswarm.client import Client
+from pyswarm.clock import RandomIds
+from pyswarm.docker.names import random_name
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Network, Service
+from pyswarm.remote import node_client
+
+_USUAL = ("", "default", "bridge", "host", "none")
+_EMPTY = "FROM scratch\nLABEL pyswarm.for=builds\n"
+_IDLE = ("/sbin/docker-init", "-P")
+"""The node's own init program, which is mounted there: it waits for ever."""
+
+
+@asynccontextmanager
+async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage]:
+    """The request as this manager's node takes it, for the time of the build. Raises NotFound for what is not there."""
+    if asked.network in _USUAL:
+        yield asked
+        return
+    here = (await client.info()).node_id
+    kind, _, ref = asked.network.partition(":")
+    if kind == "container":
+        task = live(await find(client, ref))
+        if task.node_id != here:
+            raise Invalid(f"container {ref} is on another node than the build")
+        yield replace(asked, network=f"container:{task.id}")
+        return
+    network = await client.get(Network, asked.network)
+    async with _container(client, network.spec.name, here) as id:
+        yield replace(asked, network=f"container:{id}")
+
+
+@asynccontextmanager
+async def _container(client: Client, network: str, node: str) -> AsyncGenerator[str]:
+    """The task of a container that does nothing but be on the network."""
+    empty = BuildImage(context="-", dockerfile_inline=_EMPTY)
+    image = f"sha256:{(await node_client.ask(client, empty, data=_nothing()))['id']}"
+    host = {"NetworkMode": network, "Init": True}
+    body = {"Image": image, "Entrypoint": list(_IDLE), "HostConfig": host}
+    spec = host_config.service_spec(random_name(RandomIds()), body, node, {})
+    service = cast("Service", await client.create(replace(spec, stopped=False), resolve_image="never"))
+    try:
+        yield (await started(client, service, None)).id
+    finally:
+        await discard(client, await refreshed(client, service), service, volumes=False)
+        with suppress(PyswarmError):  # another build has it
+            await node_client.ask(client, RemoveImages(references=(image,)))
+
+
+async def _nothing() -> AsyncIterator[bytes]:
+    """An archive without files."""
+    yield bytes(10240)

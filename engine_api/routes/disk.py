@@ -1,0 +1,68 @@
+"""What images, containers and volumes take on this manager's disk."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any
+
+from aiohttp import web
+
+from engine_api.containers import view
+from engine_api.containers.listing import with_size
+from engine_api.containers.logs_stats import images_of
+from engine_api.containers.view import containers
+from engine_api.http.request import Call, Route, answer
+from pyswarm.api.node_commands import DiskUse, ListImages, ListVolumes, Sizes
+from pyswarm.errors import Invalid
+from pyswarm.remote import node_client
+
+KINDS = {"image": "Images", "container": "Containers", "volume": "Volumes", "build-cache": "BuildCache"}
+
+
+async def df(call: Call) -> web.Response:
+    """All of it, or what `type` names."""
+    wanted = call.texts("type") or list(KINDS)
+    unknown = sorted(set(wanted) - set(KINDS))
+    if unknown:
+        raise Invalid(f"unknown object type: {unknown[0]}: one of {', '.join(KINDS)}")
+    client = call.client
+    used = await node_client.ask(client, DiskUse())
+    here = call.backend.config.node_id
+    found: dict[str, Any] = {"LayersSize": used["images"]["size"]}
+    found_here = containers(await client.services(), await client.tasks([("node", here)]))
+    everything = [each for each in found_here if each.node == here]
+    images = await images_of(client, everything)
+    if "image" in wanted:
+        users = Counter(view.image_id(each, images.get(view.image_name(each), {})) for each in everything)
+        found["Images"] = [
+            {"ParentId": "", **image, "VirtualSize": image["Size"], "Containers": users[image["Id"]]}
+            for image in await node_client.ask(client, ListImages(users=False))
+        ]
+    if "container" in wanted:
+        sizes = await node_client.ask(client, Sizes())
+        networks = {each.id: each for each in await client.networks()}
+        now = call.backend.clock.now()
+        found["Containers"] = [
+            with_size(
+                view.summary(each, each.described(now), networks, images),
+                sizes.get(each.id, 0),
+                images,
+            )
+            for each in everything
+        ]
+    if "volume" in wanted:
+        listed = await node_client.ask(client, ListVolumes())
+        found["Volumes"] = [_volume(each, used["volumes"]["sizes"]) for each in listed]
+    if "build-cache" in wanted:
+        found["BuildCache"] = []
+    return answer(found)
+
+
+def _volume(volume: Mapping[str, Any], sizes: Mapping[str, int]) -> Mapping[str, Any]:
+    shown = {name: value for name, value in volume.items() if name not in ("Anonymous", "Tasks")}
+    users = len(volume.get("Tasks") or ())
+    return {**shown, "UsageData": {"Size": sizes.get(volume["Name"], 0), "RefCount": users}}
+
+
+ROUTES = (Route("GET", "/system/df", df),)

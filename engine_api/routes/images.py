@@ -1,0 +1,238 @@
+"""Images of this manager's node: list, inspect, tag, remove, save, load."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.containers.logs_stats import image_of, no_image, refreshed
+from engine_api.containers.view import Container, containers
+from engine_api.events.local_events import to_image
+from engine_api.http import versions
+from engine_api.http.progress import Line, body, sent, told
+from engine_api.http.request import Call, Route, answer, done
+from engine_api.routes.registry import tagged, tags_here
+from engine_api.structs import platforms
+from engine_api.structs.images import flag
+from pyswarm.api.node_commands import (
+    ImageHistory,
+    InspectImage,
+    ListImages,
+    LoadImages,
+    PruneImages,
+    RemoveImages,
+    SaveImages,
+    TagImage,
+)
+from pyswarm.docker.pruning import chosen
+from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.images.references import familiar
+from pyswarm.objects import Task
+from pyswarm.remote import node_client
+from pyswarm.specs import ServiceSpec
+
+Image = Mapping[str, Any]
+
+
+# ------------------------------------------------------------------------------------------- looking
+
+
+async def ls(call: Call) -> web.Response:
+    found = await node_client.ask(call.client, ListImages(all=call.flag("all"), users=False))
+    if not call.flag("shared-size"):
+        found = [{**each, "SharedSize": -1} for each in found]
+    pairs = call.filters()
+    if name := call.text("filter"):
+        pairs = (*pairs, ("reference", name))
+    return answer([_summary(each) for each in structs.select_images(found, pairs, call.backend.clock.now())])
+
+
+def _summary(found: Image) -> Image:
+    return {
+        "ParentId": "",
+        **found,
+        "Containers": -1,
+        "VirtualSize": found.get("Size", 0),
+        "Labels": found.get("Labels") or None,
+    }
+
+
+async def _name(call: Call) -> str:
+    """The image that the path names. Its id may be shorter here than where a service names it."""
+    name = call.part("name")
+    if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await tags_here(call, short[1]):
+        here = await node_client.ask(call.client, ListImages(all=True, users=False))
+        ids = [each["Id"] for each in here if each["Id"].startswith(f"sha256:{short[1]}")]
+        return ids[0] if len(ids) == 1 else name
+    return name
+
+
+async def _inspected(call: Call, name: str) -> Image:
+    """Raises NotFound, also for another platform than the image's: a node keeps one of each."""
+    try:
+        found = await node_client.ask(call.client, InspectImage(name=name))
+    except NotFound:
+        raise no_image(name) from None
+    platforms.check(name, found, platforms.read((*call.texts("platform"), *call.texts("platforms"))))
+    return found
+
+
+async def inspect(call: Call) -> web.Response:
+    name = await _name(call)
+    found = await _inspected(call, name)
+    return answer(structs.image(found, former=versions.asked(call.request.path) < (1, 45)))
+
+
+async def history(call: Call) -> web.Response:
+    name = await _name(call)
+    await _inspected(call, name)
+    return answer(await node_client.ask(call.client, ImageHistory(name=name)))
+
+
+async def tag(call: Call) -> web.Response:
+    name = await _name(call)
+    found = await _inspected(call, name)
+    target = tagged(call.text("repo"), call.text("tag"))
+    if target.startswith("sha256:"):
+        raise Invalid("refusing to create an ambiguous tag using digest algorithm as name")
+    await node_client.ask(call.client, TagImage(source=name, target=target))
+    to_image(call, "tag", found["Id"], familiar(target))
+    return done(201)
+
+
+# ------------------------------------------------------------------------------------------- removing
+
+
+async def remove(call: Call) -> web.Response:
+    name = await _name(call)
+    image = await _inspected(call, name)
+    if not call.flag("force") and len(image.get("RepoTags") or ()) < 2:
+        await _refuse_if_awaited(call, name, image)
+    asked = RemoveImages(references=(name,), force=call.flag("force"), keep_parents=call.flag("noprune"))
+    try:
+        return answer(await node_client.ask(call.client, asked))
+    except Conflict as error:
+        users = await _users(call, image, await call.client.tasks([("node", call.backend.config.node_id)]))
+        raise Conflict(_conflict(name, image, users) or str(error)) from None
+
+
+async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
+    """This node's containers that have the image, those that run first."""
+    found = containers(await call.client.services(), tasks)
+    here = [each for each in found if each.node == call.backend.config.node_id]
+    users = [each for each in here if (await image_of(call.client, each)).get("Id") == image["Id"]]
+    return sorted(users, key=lambda each: not each.running)
+
+
+def _conflict(name: str, image: Image, users: Sequence[Container]) -> str:
+    """Why an image stays, in the words that docker's clients look for; "" where it is not known."""
+    id = image["Id"].removeprefix("sha256:")
+    if not users:
+        several = len(image.get("RepoTags") or ()) > 1
+        return (
+            several
+            * f"conflict: unable to delete {id[:12]} (must be forced) - image is referenced in multiple repositories"
+        )
+    user = users[0].id[:12]
+    if not id.startswith(name.removeprefix("sha256:")):
+        return (
+            f'conflict: unable to remove repository reference "{name}" (must force) - container {user} is using its '
+            f"referenced image {id[:12]}"
+        )
+    force, state = ("cannot", "running") if users[0].running else ("must", "stopped")
+    return f"conflict: unable to delete {id[:12]} ({force} be forced) - image is being used by {state} container {user}"
+
+
+async def _refuse_if_awaited(call: Call, name: str, image: Image) -> None:
+    """Raise Conflict for the image of a container that was never started: its node knows nothing of that one yet."""
+    for each in await _users(call, image, ()):
+        assert each.service is not None, "without tasks, containers are those made by hand"
+        if each.service.spec.stopped and (await refreshed(call.client, each.service)).task is None:
+            raise Conflict(_conflict(name, image, (each,)))
+
+
+async def prune(call: Call) -> web.Response:
+    """Remove what no task uses; with `dangling=false` named images too, but for those that services name."""
+    pairs = call.filters()
+    everything = not all(flag(value) for key, value in pairs if key == "dangling")
+    meant = chosen([pair for pair in pairs if pair[0] != "dangling"], call.backend.clock.now())
+    specs: list[ServiceSpec] = []
+    for service in await call.client.services():
+        specs += [service.spec, *([service.previous_spec] if service.previous_spec is not None else [])]
+    asked = PruneImages(
+        all=everything,
+        before=meant.before,
+        labels=tuple(meant.labels),
+        without=tuple(meant.without),
+        keep=tuple(sorted({spec.task.container.image for spec in specs})),
+    )
+    before = await node_client.ask(call.client, ListImages(users=False)) if everything else ()
+    names = {each["Id"]: each["RepoTags"] for each in before}
+    result = await node_client.ask(call.client, asked)
+    deleted: list[Mapping[str, str]] = []
+    for id in (f"sha256:{each}" for each in result["deleted"]):
+        deleted += [*({"Untagged": name} for name in names.get(id, ())), {"Deleted": id}]
+    return answer({"ImagesDeleted": deleted or None, "SpaceReclaimed": result["reclaimed"]})
+
+
+# ------------------------------------------------------------------------------------------- archives
+
+
+async def _archive(call: Call, names: Sequence[str]) -> web.StreamResponse:
+    if not names:
+        raise Invalid("name at least one image")
+    names = [tag for name in names for tag in await tags_here(call, name) or [name]]
+    saved = [(await _inspected(call, name))["Id"] for name in names]
+    response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
+    response = await sent(call, response, SaveImages(references=tuple(names)))
+    for id in saved:
+        to_image(call, "save", id)
+    return response
+
+
+async def get(call: Call) -> web.StreamResponse:
+    return await _archive(call, [await _name(call)])
+
+
+async def get_all(call: Call) -> web.StreamResponse:
+    return await _archive(call, [name for each in call.texts("names") for name in each.split(",") if name])
+
+
+async def load(call: Call) -> web.StreamResponse:
+    names: list[str] = []
+    wanted = platforms.read(call.texts("platform"))
+    asked = LoadImages(platforms=tuple(f"{each.os}/{each.architecture}" for each in wanted))
+
+    def last(result: Mapping[str, Any]) -> list[Line]:
+        names.extend(result["loaded"])
+        return [{"stream": f"Loaded image{' ID' * name.startswith('sha256:')}: {name}\n"} for name in names]
+
+    response = await told(
+        call,
+        lambda say: node_client.ask(call.client, asked, data=body(call), say=say),
+        lambda text: None,
+        last,
+        begun=True,
+    )
+    for name in names:
+        with suppress(NotFound):  # removed since
+            to_image(call, "load", (await _inspected(call, name))["Id"])
+    return response
+
+
+ROUTES = (
+    Route("GET", "/images/json", ls),
+    Route("GET", "/images/get", get_all),
+    Route("POST", "/images/load", load),
+    Route("POST", "/images/prune", prune),
+    Route("GET", "/images/{name:.+}/json", inspect),
+    Route("GET", "/images/{name:.+}/history", history),
+    Route("GET", "/images/{name:.+}/get", get),
+    Route("POST", "/images/{name:.+}/tag", tag),
+    Route("DELETE", "/images/{name:.+}", remove),
+)

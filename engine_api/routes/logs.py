@@ -1,0 +1,174 @@
+"""Logs of services and tasks, in the frames and with the context that docker's client takes apart."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from contextlib import aclosing
+from urllib.parse import quote_plus
+
+from aiohttp import web
+
+from engine_api import resumable_streams
+from engine_api.http.frames import HEAD, OUTPUTS, framed, media_type
+from engine_api.http.request import Call, begun
+from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.client import LONGEST_LINE
+from pyswarm.clock import rfc3339_nanos
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.specs import TaskSpec
+
+INCOMPLETE = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: "
+
+
+def request(call: Call, *, services: tuple[str, ...] = (), tasks: tuple[str, ...] = ()) -> LogsRequest:
+    """What the query asks for. Raises Invalid."""
+    stdout, stderr = call.flag("stdout"), call.flag("stderr")
+    if not (stdout or stderr):
+        raise Invalid("Bad parameters: you must choose at least one stream")
+    tail = call.text("tail", "all")
+    return LogsRequest(
+        services=services,
+        tasks=tasks,
+        follow=call.flag("follow"),
+        tail=int(tail) if tail.isdecimal() else -1,  # whatever else is said means all, as with docker
+        since=call.moment("since"),
+        until=call.moment("until"),
+        stdout=stdout,
+        stderr=stderr,
+    )
+
+
+HELD = 64 * 1024
+"""Bytes of a log that wait for its end."""
+
+
+async def stream(
+    call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False, details: str = ""
+) -> web.StreamResponse:
+    """The logs as they come; a short one that is not followed comes with the answer's head, as from dockerd: there are
+    clients that do not wait for more. What could not be read is told at the end, as clients stop there. With
+    `runs` its tasks are those of one container, so that a line ends with the task that began it, and `details`
+    are that one's."""
+    kind = media_type(call.request.path, terminal=tty)
+    response = await begun(call, kind) if wanted.follow else None
+    warnings: list[str] = []
+    held = bytearray()
+    try:
+        async for data in _shown(call, wanted, warnings, tty=tty, runs=runs, own=details):
+            held += data
+            if response is not None or len(held) > HELD:
+                response = response or await begun(call, kind)
+                await response.write(bytes(held))
+                held.clear()
+    except PyswarmError as error:
+        warnings.append(str(error))
+    if warnings and not tty:
+        held += framed("error", (INCOMPLETE + "; ".join(warnings) + "\n").encode())
+    response = response or await begun(call, kind)
+    await response.write(bytes(held))
+    await response.write_eof()
+    return response
+
+
+async def _shown(
+    call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, own: str
+) -> AsyncIterator[bytes]:
+    """What the client is sent, a line or many at a time."""
+    timestamps, details = call.flag("timestamps"), call.flag("details")
+    if not (timestamps or details or wanted.follow):
+        lines, task = Lines(tty), ""
+        async for message in call.client.log_batches(wanted):
+            if message.warning:
+                warnings.append(message.warning)
+                continue
+            if runs and message.task_id != task:
+                yield lines.rest()
+                lines, task = Lines(tty), message.task_id
+            yield lines.of(message)
+        yield lines.rest()
+        return
+    async with aclosing(resumable_streams.lines(call.client, wanted)) as messages:
+        async for message in messages:
+            if message.warning:
+                warnings.append(message.warning)
+            else:
+                data = line(
+                    message,
+                    timestamps=timestamps,
+                    details=(own if runs else context(message)) if details else None,
+                )
+                yield data if tty else framed(message.stream, data)
+
+
+class Lines:
+    """Puts whole lines into frames, without looking at their times; see `pyswarm.client.whole_lines`."""
+
+    def __init__(self, tty: bool) -> None:
+        self._tty = tty
+        self._begun: dict[tuple[str, str], bytes] = {}
+
+    def of(self, message: LogMessage) -> bytes:
+        if not message.lines:
+            return self._piece(message.task_id, message.stream, message.data)
+        # Of a long log millions of lines come by here: as little as can be is done for each.
+        parts: list[bytes] = []
+        add, begun, tty = parts.append, self._begun, self._tty
+        for line in message.lines.split(b"\n"):
+            fields = line.split(b" ", 3)
+            if len(fields) < 4 or fields[1] not in OUTPUTS:
+                continue
+            _, stream, tag, text = fields
+            if begun or tag != b"F":
+                data = text if tag[:1] == b"P" else text + b"\n"
+                add(self._piece(message.task_id, stream.decode(), data))
+                continue
+            if not tty:
+                add(HEAD.pack(OUTPUTS[stream], len(text) + 1))
+            add(text)
+            add(b"\n")
+        return b"".join(parts)
+
+    def _piece(self, task_id: str, stream: str, data: bytes) -> bytes:
+        """The line that it ends; nothing when that goes on."""
+        data = self._begun.pop((task_id, stream), b"") + data
+        if data[-1:] == b"\n" or len(data) > LONGEST_LINE:
+            return data if self._tty else framed(stream, data)
+        self._begun[task_id, stream] = data
+        return b""
+
+    def rest(self) -> bytes:
+        """What was begun and never ended."""
+        return b"".join(
+            data if self._tty else framed(stream, data) for (_, stream), data in self._begun.items()
+        )
+
+
+def line(message: LogMessage, *, timestamps: bool, details: str | None) -> bytes:
+    """A line with its time and its details before it, where they are asked for."""
+    head = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
+    return (head if details is None else f"{head}{details} ").encode() + message.data
+
+
+def context(message: LogMessage) -> str:
+    """The details of a line of a service."""
+    ids = {"node": message.node_id, "service": message.service_id, "task": message.task_id}
+    return _details({f"com.docker.swarm.{kind}.id": id for kind, id in ids.items()})
+
+
+def details_of(spec: TaskSpec) -> str:
+    """The labels and variables of a container that the options of its log driver name."""
+    options = spec.log_driver.options if spec.log_driver is not None else {}
+    variables = {name: value for name, _, value in (each.partition("=") for each in spec.container.env)}
+    known = {"labels": spec.container.labels, "env": variables}
+    return _details(
+        {
+            name: its[name]
+            for key, its in known.items()
+            for name in options.get(key, "").split(",")
+            if name in its
+        }
+    )
+
+
+def _details(values: Mapping[str, str]) -> str:
+    return ",".join(f"{quote_plus(name)}={quote_plus(values[name])}" for name in sorted(values))

@@ -1,0 +1,160 @@
+"""Networks: the cluster's, and `host` and `none`, which every node has by itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.containers.host_config import DEFAULT_NETWORK
+from engine_api.containers.view import Container, containers, endpoints
+from engine_api.http.request import Call, Pairs, Route, answer, done
+from engine_api.routes.swarm import NOT_IN_ONE, has_left
+from engine_api.structs.fields import as_object
+from pyswarm.docker.filters import by_key, met
+from pyswarm.docker.names import part_of
+from pyswarm.docker.pruning import chosen
+from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.objects import Network
+from pyswarm.specs import Driver, NetworkSpec
+
+OWN = {
+    name: Network(id=name, spec=NetworkSpec(name=name, driver=Driver(name=driver), scope="local"))
+    for name, driver in (("host", "host"), ("none", "null"))
+}
+"""Clients look them up before they name them in a service."""
+PREDEFINED = (*OWN, DEFAULT_NETWORK)
+
+
+async def ls(call: Call) -> web.Response:
+    filters = call.filters()
+    kinds = tuple(pair for pair in filters if pair[0] in ("driver", "scope"))
+    others = tuple(pair for pair in filters if pair not in kinds)
+    found = [each for each in map(_seen, await call.client.networks(others)) if _fits(each, kinds)]
+    return answer(
+        [structs.network(each) for each in (*found, *(n for n in OWN.values() if _fits(n, filters)))]
+    )
+
+
+def _seen(network: Network, scope: str = "local") -> Network:
+    """As Docker's clients know it: the default network reaches over the cluster, and is to them what containers are on
+    when they name none."""
+    if network.spec.name != DEFAULT_NETWORK:
+        return network
+    driver = Driver(name="bridge", options={"com.docker.network.bridge.default_bridge": "true"})
+    return replace(
+        network,
+        vni=0,
+        spec=replace(network.spec, driver=driver, scope=scope, attachable=False),
+    )
+
+
+def _fits(own: Network, filters: Pairs) -> bool:
+    """Whether one that has no labels passes."""
+    facts = {"driver": own.spec.driver.name, "scope": own.spec.scope, "type": "builtin"}
+    return met(
+        by_key(filters),
+        lambda key, value: part_of(value, own.id) if key in ("id", "name") else facts.get(key) == value,
+    )
+
+
+async def inspect(call: Call) -> web.Response:
+    name, scope = call.part("id"), call.text("scope")
+    if name in OWN:
+        # In the swarm's scope they are what services are put on.
+        found = replace(OWN[name], spec=replace(OWN[name].spec, scope=scope or "local"))
+    else:
+        found = _seen(await call.client.get(Network, name), "swarm" if scope == "swarm" else "local")
+    if scope not in ("", "swarm", found.spec.scope):  # all are the cluster's: services can use them
+        raise NotFound(f"network {name} not found in the scope {scope}: it is in {found.spec.scope}")
+    services, tasks = await call.client.services(), await call.client.tasks([("desired-state", "running")])
+    on_it = None
+    if call.flag("verbose"):
+        on_it = structs.network_services(found, services, tasks, await call.client.nodes())
+    return answer(
+        {**structs.network(found, on_it), "Containers": _members(found, containers(services, tasks))}
+    )
+
+
+def _members(network: Network, everything: Iterable[Container]) -> dict[str, Any]:
+    """The containers that run on the network, whatever their node, by id."""
+    members: dict[str, Any] = {}
+    for each in everything:
+        place = endpoints(each, {network.id: network}).get(network.spec.name)
+        if place is not None and each.running:
+            members[each.id] = {
+                "Name": each.name,
+                "EndpointID": place["EndpointID"],
+                "MacAddress": place["MacAddress"],
+                "IPv4Address": _cidr(place["IPAddress"], place["IPPrefixLen"]),
+                "IPv6Address": _cidr(place["GlobalIPv6Address"], place["GlobalIPv6PrefixLen"]),
+            }
+    return members
+
+
+def _cidr(address: str, length: int) -> str:
+    return address and f"{address}/{length}"
+
+
+async def create(call: Call) -> web.Response:
+    body = as_object(await call.body(), "body")
+    driver = body.get("Driver") or "bridge"
+    scope = body.get("Scope") or ("local" if driver == "bridge" else "swarm")
+    spec = structs.network_spec({**body, "Driver": driver, "Scope": scope})
+    if body.get("EnableIPv6") is None and any(":" in pool.subnet for pool in spec.ipam):
+        spec = replace(spec, enable_ipv6=True)
+    if any(own.spec.driver.name == driver for own in OWN.values()):
+        raise PermissionDenied(f'only one instance of "{driver}" network is allowed')
+    if driver == "overlay" and await has_left(call):
+        raise PermissionDenied(NOT_IN_ONE)
+    if spec.name in (*PREDEFINED, "default"):
+        raise PermissionDenied(f"operation is not permitted on predefined {spec.name} network")
+    try:
+        return answer({"Id": (await call.client.create(spec)).id, "Warning": ""}, 201)
+    except Conflict as error:
+        known = str(error) == f"network {spec.name} already exists"
+        raise Conflict(f"network with name {spec.name} already exists") if known else error from None
+
+
+async def remove(call: Call) -> web.Response:
+    name = call.part("id")
+    if name in PREDEFINED:
+        raise PermissionDenied(f"{name} is a pre-defined network and cannot be removed")
+    try:
+        await call.client.remove("network", name)
+    except Conflict as error:
+        if "in use" not in str(error):
+            raise
+        found = await call.client.get(Network, name)
+        on_it = _members(found, containers(await call.client.services(), await call.client.tasks()))
+        names = ", ".join(f'name:"{each["Name"]}" id:"{each["EndpointID"][:12]}"' for each in on_it.values())
+        raise PermissionDenied(
+            f"error while removing network: network {found.spec.name} has active endpoints ({names or error})"
+        ) from None
+    return done(204)
+
+
+async def prune(call: Call) -> web.Response:
+    """Remove those that no service and no task is on."""
+    meant = chosen(call.filters(), call.backend.clock.now())
+    removed: list[str] = []
+    for found in await call.client.networks([("dangling", "true"), ("type", "custom")]):
+        if meant.takes(found.spec.labels, found.meta.created_at):
+            with suppress(Conflict, NotFound):  # taken, or gone, since the list was made
+                await call.client.remove("network", found.id)
+                removed.append(found.spec.name)
+    return answer({"NetworksDeleted": removed or None})
+
+
+ROUTES = (
+    Route("GET", "/networks", ls),
+    Route("GET", "/networks/", ls),
+    Route("POST", "/networks/create", create),
+    Route("POST", "/networks/prune", prune),
+    Route("GET", "/networks/{id}", inspect),
+    Route("DELETE", "/networks/{id}", remove),
+)

@@ -1,0 +1,307 @@
+"""Pull, push and log in: what registries are asked, with docker's lines about it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Any
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.events.local_events import to_image
+from engine_api.http.progress import Line, body, lines, stream, told
+from engine_api.http.request import Call, Route, answer, refusal
+from engine_api.structs import platforms
+from pyswarm.api.node_commands import (
+    CheckLogin,
+    DescribeImage,
+    ImportImage,
+    InspectImage,
+    ListImages,
+    ListTags,
+    PullImage,
+    PushImage,
+    SearchImages,
+)
+from pyswarm.docker import human
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, PyswarmError
+from pyswarm.images import references
+from pyswarm.images.references import familiar, parse
+from pyswarm.images.registries import domain, key
+from pyswarm.remote import node_client
+
+_BLOB = re.compile(r"Copying blob (?:sha256:)?([0-9a-f]{12})\S*\s*(.*)")
+_BYTES = re.compile(r"([\d.]+)\s?([KMGT]i?)?[bB] / ([\d.]+)\s?([KMGT]i?)?[bB]")
+_UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
+_BAR = 50
+"""Characters of docker's bars."""
+
+
+def tagged(name: str, tag: str = "") -> str:
+    """The name with its tag or digest, `latest` if neither is said."""
+    if tag and ("@" not in name or tag.startswith("sha256:")):
+        name = re.sub(r"(:[\w.-]+)?(@.*)?\Z", "", name)
+        return f"{name}@{tag}" if tag.startswith("sha256:") else f"{name}:{tag}"
+    return references.tagged(name)
+
+
+def _is_tagged(name: str) -> bool:
+    return references.tagged(name) == name
+
+
+# ------------------------------------------------------------------------------------------- progress
+
+
+@dataclass(frozen=True, slots=True)
+class Words:
+    """What docker says of a layer, in its order."""
+
+    waiting: str
+    moving: str
+    there: str
+    done: str
+
+
+PULL = Words("Pulling fs layer", "Downloading", "Already exists", "Pull complete")
+PUSH = Words("Preparing", "Pushing", "Layer already exists", "Pushed")
+
+
+class Layers:
+    """The layers of one image on their way."""
+
+    def __init__(self, words: Words) -> None:
+        self._words = words
+        self._open: dict[str, None] = {}
+        """Those that were spoken of, and are not there yet."""
+
+    def line(self, text: str) -> Line | None:
+        """A line of buildah's as docker tells it; None for one that docker has not."""
+        found = _BLOB.match(text)
+        if found is None:
+            return None
+        id, state = found.groups()
+        if state.startswith(("done", "skipped")):
+            self._open.pop(id, None)
+            return _layer(id, self._words.done if state.startswith("done") else self._words.there)
+        known = id in self._open
+        self._open[id] = None
+        amounts = _BYTES.search(state)
+        if not known or amounts is None:
+            return None if known else _layer(id, self._words.waiting)
+        current, total = (_bytes(*amounts.group(n, n + 1)) for n in (1, 3))
+        return _layer(id, self._words.moving, current, total)
+
+    def rest(self) -> list[Line]:
+        """All has arrived."""
+        return [_layer(id, self._words.done) for id in self._open]
+
+
+def _layer(id: str, status: str, current: int = 0, total: int = 0) -> Line:
+    if not total:
+        return {"status": status, "progressDetail": {}, "id": id}
+    filled = _BAR * min(current, total) // total
+    bar = "=" * filled + (">" + " " * (_BAR - filled - 1) if filled < _BAR else "")
+    size = f"{human.decimal_size(current):>8}/{human.decimal_size(total)}"
+    detail = {"current": current, "total": total}
+    return {"status": status, "progressDetail": detail, "progress": f"[{bar}] {size}", "id": id}
+
+
+def _bytes(amount: str, unit: str | None) -> int:
+    return round(float(amount) * _UNITS[(unit or "")[:1]])
+
+
+# ------------------------------------------------------------------------------------------- pull
+
+
+async def create(call: Call) -> web.StreamResponse:
+    """Pull a tag; without one, all that the registry has."""
+    name, tag, auth = call.text("fromImage"), call.text("tag"), call.registry_auth()
+    platform = next((str(each) for each in platforms.read(call.texts("platform")) if each.architecture), "")
+    if source := call.text("fromSrc"):
+        return await _taken(call, source, platform)
+    if not name:
+        raise Invalid("name an image to pull (fromImage), or an archive to import (fromSrc)")
+    if tag or _is_tagged(name):
+        return await _streamed(call, _pulled(call, tagged(name, tag), auth, platform))
+
+    async def everything() -> AsyncGenerator[Line]:
+        for each in await node_client.ask(call.client, ListTags(repository=name, auth=auth)):
+            async with aclosing(_pulled(call, tagged(name, each), auth, platform)) as found:
+                async for line in found:
+                    yield line
+
+    return await _streamed(call, everything())
+
+
+async def _taken(call: Call, source: str, platform: str) -> web.StreamResponse:
+    """Import a root file system: from a URL, or from the body (`-`)."""
+    asked = ImportImage(
+        source=source,
+        name=tagged(call.text("repo"), call.text("tag")) if call.text("repo") else "",
+        message=call.text("message"),
+        platform=platform,
+        changes=tuple(line for text in call.texts("changes") for line in text.splitlines() if line.strip()),
+    )
+    data = body(call) if source == "-" else None
+
+    def last(result: Mapping[str, Any]) -> list[Line]:
+        to_image(call, "import", result["id"])
+        return [{"status": f"sha256:{result['id']}"}]
+
+    return await told(
+        call,
+        lambda say: node_client.ask(call.client, asked, data=data, say=say),
+        lambda text: None,
+        last,
+    )
+
+
+async def _pulled(call: Call, reference: str, auth: str, platform: str) -> AsyncGenerator[Line]:
+    wanted, layers = parse(reference), Layers(PULL)
+    asked = PullImage(reference=reference, auth=auth, platform=platform, bars=True)
+    begun: Line = {"status": f"Pulling from {wanted.path}", "id": wanted.digest or wanted.tag}
+
+    def last(result: Mapping[str, Any]) -> list[Line]:
+        digest, newer = result.get("digest"), result.get("newer", True)
+        what = "Downloaded newer image for" if newer else "Image is up to date for"
+        return [
+            *layers.rest(),
+            *([{"status": f"Digest: {digest}"}] if digest else []),
+            {"status": f"Status: {what} {familiar(reference)}"},
+        ]
+
+    async def pull(say: node_client.Say) -> Mapping[str, Any]:
+        try:
+            return await node_client.ask(call.client, asked, say=say)
+        except (NotFound, PermissionDenied) as error:
+            raise _not_pulled(reference, error, anonymous=not auth) from None
+
+    async with aclosing(lines(pull, layers.line, last)) as found:
+        async for line in found:
+            if begun:
+                yield begun
+                begun = {}
+            yield line
+
+
+def _not_pulled(reference: str, error: PyswarmError, *, anonymous: bool) -> PyswarmError:
+    """With the words by which docker's clients know that there is no such image. Registries tell strangers no more of a
+    repository that is not there than of a private one."""
+    if isinstance(error, PermissionDenied) and anonymous:
+        name = familiar(parse(reference).repository)
+        return NotFound(
+            f"pull access denied for {name}, repository does not exist or may require 'docker login': {error}"
+        )
+    if "manifest unknown" in str(error):
+        return NotFound(f"manifest for {familiar(reference)} not found: {error}")
+    return error
+
+
+# ------------------------------------------------------------------------------------------- push
+
+
+async def tags_here(call: Call, name: str) -> list[str]:
+    """What a name means that may be a whole repository's."""
+    if _is_tagged(name):
+        return [name]
+    here = await node_client.ask(call.client, ListImages(users=False))
+    return [tag for each in here for tag in each["RepoTags"] if tag.rpartition(":")[0] == familiar(name)]
+
+
+async def push(call: Call) -> web.StreamResponse:
+    """Push a tag; without one, all that are here."""
+    name, auth = call.part("name"), call.registry_auth()
+    chosen = [tagged(name, call.text("tag"))] if call.text("tag") else await tags_here(call, name)
+    repository = parse(name).repository
+    if wanted := platforms.read(call.texts("platform")):
+        for reference in chosen:
+            platforms.check(
+                reference, await node_client.ask(call.client, InspectImage(name=reference)), wanted
+            )
+
+    async def everything() -> AsyncGenerator[Line]:
+        yield {"status": f"The push refers to repository [{repository}]"}
+        if not chosen:
+            raise Invalid(f"An image does not exist locally with the tag: {name}")
+        for reference in chosen:
+            async with aclosing(_pushed(call, reference, auth)) as found:
+                async for line in found:
+                    yield line
+
+    return await _streamed(call, everything())
+
+
+def _pushed(call: Call, reference: str, auth: str) -> AsyncGenerator[Line]:
+    layers, asked = Layers(PUSH), PushImage(reference=reference, auth=auth, bars=True)
+
+    def last(result: Mapping[str, Any]) -> list[Line]:
+        tag, digest, size = parse(reference).tag, result.get("digest", ""), result.get("size", 0)
+        return [
+            *layers.rest(),
+            {"status": f"{tag}: digest: {digest} size: {size}"},
+            {"progressDetail": {}, "aux": {"Tag": tag, "Digest": digest, "Size": size}},
+        ]
+
+    return lines(lambda say: node_client.ask(call.client, asked, say=say), layers.line, last)
+
+
+async def _streamed(call: Call, found: AsyncGenerator[Line]) -> web.StreamResponse:
+    return await stream(call, found, lambda text: text.replace("`pyswarm login", "`docker login"))
+
+
+# ------------------------------------------------------------------------------------------- look, log in
+
+
+async def inspect(call: Call) -> web.Response:
+    """What a registry, or the cluster's own images, know of a name: docker's client pins services by it."""
+    # Clients write short names out, and an image that was built in the cluster has one.
+    asked = DescribeImage(reference=familiar(call.part("name")), auth=call.registry_auth())
+    return answer(await node_client.ask(call.client, asked))
+
+
+async def search(call: Call) -> web.Response:
+    """Repositories of Docker Hub, or of the registry that the term begins with."""
+    limit = call.number("limit") or 25
+    if not 1 <= limit <= 100:
+        raise Invalid(f"limit {limit} is outside the range of [1, 100]")
+    asked = SearchImages(term=call.text("term"), limit=limit, auth=call.registry_auth())
+    checks = [_searched(name, value) for name, value in call.filters()]
+    found = await node_client.ask(call.client, asked)
+    return answer([each for each in found if all(passes(each) for passes in checks)])
+
+
+def _searched(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]:
+    """One of docker's filters. Raises Invalid."""
+    if name == "stars" and value.isdecimal():
+        return lambda found: int(found.get("star_count") or 0) >= int(value)
+    if name in ("is-official", "is-automated") and value in ("true", "1", "false", "0"):
+        return lambda found: bool(found.get(name.replace("-", "_"))) == (value in ("true", "1"))
+    raise Invalid(f"invalid filter '{name}={value}': one of is-automated, is-official, stars")
+
+
+async def login(call: Call) -> web.Response:
+    """Whether a registry knows the user: clients keep the password themselves."""
+    user = structs.login(await call.body())
+    asked = CheckLogin(
+        server=domain(key(user.server)),
+        username=user.name,
+        password=user.password,
+        identity_token=user.identity_token,
+    )
+    try:
+        await node_client.ask(call.client, asked)
+    except PermissionDenied:
+        return refusal(401, "unauthorized: incorrect username or password")
+    return answer({"Status": "Login Succeeded", "IdentityToken": user.identity_token})
+
+
+ROUTES = (
+    Route("POST", "/auth", login),
+    Route("GET", "/distribution/{name:.+}/json", inspect),
+    Route("GET", "/images/search", search),
+    Route("POST", "/images/create", create),
+    Route("POST", "/images/{name:.+}/push", push),
+)

@@ -1,0 +1,79 @@
+"""Secrets and configs: small files that the cluster keeps."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Generic, Literal, TypeVar
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.http.request import Call, Route, answer, done
+from pyswarm.docker.gotemplate import Struct
+from pyswarm.errors import Conflict
+from pyswarm.objects import Config, Secret
+from pyswarm.specs import ConfigSpec, SecretSpec
+
+T = TypeVar("T", Secret, Config)
+
+
+@dataclass(frozen=True, slots=True)
+class Payload(Generic[T]):
+    """What the two nouns differ in, and the handlers that they share."""
+
+    kind: Literal["secret", "config"]
+    cls: type[T]
+    show: Callable[[T], Struct]
+    read: Callable[[object], SecretSpec | ConfigSpec]
+
+    async def ls(self, call: Call) -> web.Response:
+        pairs = call.filters()
+        names = {value for key, value in pairs if key == "names"}
+        answered = await call.client.list(self.kind, [pair for pair in pairs if pair[0] != "names"])
+        found: tuple[T, ...] = getattr(answered, f"{self.kind}s")
+        return answer([self.show(each) for each in found if not names or each.spec.name in names])
+
+    async def create(self, call: Call) -> web.Response:
+        return answer({"ID": (await call.client.create(self.read(await call.body()))).id}, 201)
+
+    async def inspect(self, call: Call) -> web.Response:
+        return answer(self.show(await call.client.get(self.cls, call.part("id"))))
+
+    async def update(self, call: Call) -> web.Response:
+        """Labels alone can change."""
+        await call.client.update(await call.current(self.cls), self.read(await call.body()))
+        return done()
+
+    async def remove(self, call: Call) -> web.Response:
+        try:
+            await call.client.remove(self.kind, call.part("id"))
+        except Conflict as error:
+            raise Conflict(in_use(str(error))) from None
+        return done(204)
+
+    @property
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            Route("GET", f"/{self.kind}s", self.ls),
+            Route("POST", f"/{self.kind}s/create", self.create),
+            Route("GET", f"/{self.kind}s/{{id}}", self.inspect),
+            Route("POST", f"/{self.kind}s/{{id}}/update", self.update),
+            Route("DELETE", f"/{self.kind}s/{{id}}", self.remove),
+        )
+
+
+def in_use(text: str) -> str:
+    """Why a secret or config stays, in docker's words."""
+    found = re.fullmatch(r"(secret|config) (\S+) is in use by the following service\(s\): (.*)", text)
+    if found is None:
+        return text
+    kind, name, users = found.groups()
+    return f"{kind} '{name}' is in use by the following service{'s' if ',' in users else ''}: {users}"
+
+
+ROUTES = (
+    *Payload("secret", Secret, structs.secret, structs.secret_spec).routes,
+    *Payload("config", Config, structs.config, structs.config_spec).routes,
+)

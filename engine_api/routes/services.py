@@ -1,0 +1,125 @@
+"""Services."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.containers.host_config import DEFAULT_NETWORK
+from engine_api.http.lists import Entries, answer_of
+from engine_api.http.request import Call, Route, answer, done
+from engine_api.routes import logs
+from engine_api.structs.fields import as_choice
+from pyswarm.clock import RandomIds
+from pyswarm.concurrency import both
+from pyswarm.docker.names import random_name
+from pyswarm.errors import NotFound
+from pyswarm.objects import Service
+from pyswarm.specs import NetworkAttachmentSpec, ServiceSpec
+from pyswarm.status.replica_counts import ServiceCounts
+
+
+async def ls(call: Call) -> web.Response:
+    """Without those that are containers to docker's users."""
+    (listed, counts), usual = await both(_listed(call), _usual(call))
+    return answer_of(
+        _TOLD.of(each.id, each, usual, counts.get(each.id)) for each in listed if not each.spec.standalone
+    )
+
+
+async def _listed(call: Call) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
+    """Tasks are counted only for a client that asks for it."""
+    if call.flag("status"):
+        return await call.client.counted(call.filters())
+    return await call.client.services(call.filters()), {}
+
+
+def _entry(
+    service: Service, usual: tuple[NetworkAttachmentSpec, ...], counts: ServiceCounts | None
+) -> object:
+    return structs.service(_seen(service, usual), counts=counts)
+
+
+_TOLD = Entries(_entry)
+
+
+async def _found(call: Call) -> Service:
+    return _no_container(await call.client.get(Service, call.part("id")))
+
+
+def _no_container(service: Service) -> Service:
+    if service.spec.standalone:
+        raise NotFound(f"service {service.spec.name} not found")
+    return service
+
+
+async def inspect(call: Call) -> web.Response:
+    service, usual = await both(_found(call), _usual(call))
+    return answer(structs.service(_seen(service, usual), defaults=call.flag("insertDefaults")))
+
+
+async def _usual(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
+    """What the managers give a service that names no network."""
+    found = await call.client.networks([("name", DEFAULT_NETWORK)])
+    return tuple(NetworkAttachmentSpec(target=each.id) for each in found if each.spec.name == DEFAULT_NETWORK)
+
+
+def _seen(service: Service, usual: tuple[NetworkAttachmentSpec, ...]) -> Service:
+    """Without the network that nobody has asked for: clients compare a spec with what they want."""
+    if service.spec.task.networks != usual:
+        return service
+    return replace(service, spec=replace(service.spec, task=replace(service.spec.task, networks=())))
+
+
+async def create(call: Call) -> web.Response:
+    spec = _with_auth(structs.service_spec(await call.body()), call.registry_auth())
+    if not spec.name:
+        spec = replace(spec, name=random_name(RandomIds()))
+    made = await call.client.create(spec)
+    return answer({"ID": made.id, "Warnings": None}, 201)
+
+
+async def update(call: Call) -> web.Response:
+    """Write a new spec, or go back to the previous one (`rollback=previous`)."""
+    service = _no_container(await call.current(Service))
+    rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
+    login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
+    if rollback == "previous":
+        await call.client.rollback(service)
+        return answer({"Warnings": None})
+    spec = structs.service_spec(await call.body(), service.spec)
+    spec = _with_auth(replace(spec, name=spec.name or service.spec.name), call.registry_auth())
+    same = spec.task.container.image == service.spec.task.container.image
+    await call.client.update(
+        service, spec, resolve_image="never" if same else "always", previous_login=login != "spec"
+    )
+    return answer({"Warnings": None})
+
+
+def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:
+    """Without credentials of its own an update keeps those that the service has."""
+    return replace(spec, task=replace(spec.task, registry_auth=auth))
+
+
+async def remove(call: Call) -> web.Response:
+    await call.client.remove("service", (await _found(call)).id)
+    return done()
+
+
+async def show_logs(call: Call) -> web.StreamResponse:
+    service = await _found(call)
+    wanted = logs.request(call, services=(service.id,))
+    return await logs.stream(call, wanted, tty=service.spec.task.container.tty)
+
+
+ROUTES = (
+    Route("GET", "/services", ls),
+    Route("POST", "/services/create", create),
+    Route("GET", "/services/{id}", inspect),
+    Route("POST", "/services/{id}/update", update),
+    Route("DELETE", "/services/{id}", remove),
+    Route("GET", "/services/{id}/logs", show_logs),
+)

@@ -1,0 +1,175 @@
+"""The cluster as a whole: its settings, tokens and keys."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.containers.watch import removal
+from engine_api.http.request import Call, Route, answer, done, refusal
+from engine_api.structs.fields import as_choice, as_object
+from engine_api.structs.issuers import with_issuer
+from pyswarm.api import RotateRequest
+from pyswarm.client import Client
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import Cluster
+from pyswarm.specs import INGRESS, NodeSpec
+
+IN_A_SWARM = (
+    "This node is already part of a swarm. Use `pyswarm leave` on this machine to leave it, and `pyswarm init` or "
+    "`pyswarm join` to start or join another one."
+)
+JOIN = (
+    "a node cannot join another machine's swarm over this API, which its own manager serves: run "
+    "`pyswarm leave --force` and `pyswarm join --token TOKEN HOST:PORT` on the machine"
+)
+LEAVE = (
+    "a node cannot leave over this API, which its own manager serves: run `pyswarm leave` on the machine, or take it "
+    "out with `docker node rm`"
+)
+
+
+LAST_MANAGER = (
+    "You are attempting to leave the swarm on a node that is participating as a manager. Removing the last manager "
+    "erases all current state of the swarm. Use `--force` to ignore this message."
+)
+NOT_IN_ONE = (
+    'This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm '
+    "and try again."
+)
+WITHOUT_ONE = ("/swarm/init", "/swarm/join", "/swarm/leave")
+OF_A_SWARM = ("swarm", "services", "tasks", "nodes", "secrets", "configs")
+
+
+async def inspect(call: Call) -> web.Response:
+    tokens = await call.client.join_tokens()
+    cluster = await call.client.get(Cluster, "")
+    shown = structs.cluster(cluster, join_tokens=(tokens.worker, tokens.manager))
+    return answer({**shown, "TLSInfo": with_issuer(shown["TLSInfo"])})
+
+
+async def update(call: Call) -> web.Response:
+    """Write the settings; begin with a new root CA, new tokens or a new unlock key where they are asked for."""
+    cluster = call.as_read(await call.client.get(Cluster, ""))
+    body = await call.body()
+    spec = structs.cluster_spec(body, cluster.spec)
+    root = structs.new_root(body, cluster.spec)
+    if root is not None:  # first, for it may be refused
+        await call.client.rotate_ca(cert=root.cert, key=root.key)
+        cluster = await call.client.get(Cluster, "")
+        spec = structs.cluster_spec(body, cluster.spec)
+    if spec != cluster.spec:
+        await call.client.update(cluster, spec)
+    rotated = RotateRequest(
+        worker_token=call.flag("rotateWorkerToken"), manager_token=call.flag("rotateManagerToken")
+    )
+    if rotated != RotateRequest():
+        await call.client.join_tokens(rotated)
+    if call.flag("rotateManagerUnlockKey"):
+        await call.client.unlock_key(rotate=True)
+    return done()
+
+
+async def unlock_key(call: Call) -> web.Response:
+    return answer({"UnlockKey": await call.client.unlock_key()})
+
+
+async def unlock(call: Call) -> web.Response:
+    await call.client.unlock(structs.unlock_key(await call.body()))
+    return done()
+
+
+async def join(call: Call) -> web.Response:
+    """503 is docker's answer, too, to a node that is in a swarm. One that has left its own starts a new one."""
+    return refusal(501, JOIN) if await has_left(call) else refusal(503, IN_A_SWARM)
+
+
+# ------------------------------------------------------------------------------------------- leaving, starting anew
+
+
+def needs_one(route: Route) -> bool:
+    """Whether a node without a swarm does not serve it."""
+    return route.path.split("/")[1] in OF_A_SWARM and route.path not in WITHOUT_ONE
+
+
+async def has_left(call: Call) -> bool:
+    """Whether Docker's clients have left the swarm of this machine."""
+    return call.backend.config.docker_swarm and (await call.client.get(Cluster, "")).spec.left
+
+
+async def leave(call: Call) -> web.Response:
+    """Where the node was made for it (`init --docker-swarm`): forget all that belongs to the swarm. Containers made by
+    hand stay, and so does the cluster beneath them."""
+    if not call.backend.config.docker_swarm:
+        return refusal(501, LEAVE)
+    if await has_left(call):
+        return refusal(503, "This node is not part of a swarm")
+    if len(await call.client.nodes()) > 1:
+        return refusal(501, f"other machines are in this swarm: {LEAVE}")
+    if not call.flag("force"):
+        return refusal(503, LAST_MANAGER)
+    await _forget_everything(call.client)
+    cluster = await call.client.get(Cluster, "")
+    await call.client.update(cluster, replace(cluster.spec, left=True))
+    return done()
+
+
+async def _forget_everything(client: Client) -> None:
+    services = [each for each in await client.services() if not each.spec.standalone]
+    for service in services:
+        with suppress(NotFound):
+            await client.remove("service", service.id)
+    for service in services:
+        await removal(client, service)
+    await _begin_as(client, NodeSpec(role="manager"))  # one that is drained would start no container
+    for secret in await client.secrets():
+        await client.remove("secret", secret.id)
+    for config in await client.configs():
+        with suppress(Conflict):  # a container made by hand has it
+            await client.remove("config", config.id)
+    for network in await client.networks([("driver", "overlay")]):
+        with suppress(Conflict):
+            await client.remove("network", network.id)
+
+
+async def _begin_as(client: Client, spec: NodeSpec) -> None:
+    """Give the swarm's only node a new spec."""
+    for node in await client.nodes():
+        if node.spec != spec:
+            await client.update(node, spec)
+
+
+async def _is_alone(call: Call) -> bool:
+    """Whether the swarm is one that Docker's clients may start anew."""
+    return call.backend.config.docker_swarm and len(await call.client.nodes()) == 1
+
+
+async def init(call: Call) -> web.Response:
+    """Start a new swarm with the settings that are named; addresses and ports are those that the node has. One that
+    is forced to be new keeps all but its tokens: its only manager is all of its quorum already."""
+    body = as_object(await call.body(), "body")
+    if not await has_left(call) and not (body.get("ForceNewCluster") and await _is_alone(call)):
+        return refusal(503, IN_A_SWARM)
+    cluster = await call.client.get(Cluster, "")
+    availability = as_choice(body.get("Availability"), "Availability", ("active", "pause", "drain"), "active")
+    if cluster.spec.left:
+        await call.client.update(cluster, structs.new_cluster_spec(body, cluster.spec))
+        await _begin_as(call.client, NodeSpec(role="manager", availability=availability))
+    if not any(network.spec.ingress for network in await call.client.networks()):
+        await call.client.create(INGRESS)
+    await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True))
+    return answer(call.backend.config.node_id)
+
+
+ROUTES = (
+    Route("GET", "/swarm", inspect),
+    Route("POST", "/swarm/init", init),
+    Route("POST", "/swarm/join", join),
+    Route("POST", "/swarm/leave", leave),
+    Route("POST", "/swarm/update", update),
+    Route("GET", "/swarm/unlockkey", unlock_key),
+    Route("POST", "/swarm/unlock", unlock),
+)

@@ -1,0 +1,168 @@
+"""What clients ask first: /_ping, /version, /info."""
+
+from __future__ import annotations
+
+import platform
+from collections.abc import Mapping
+from typing import Any
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.http import versions
+from engine_api.http.request import Call, Route, answer, refusal
+from engine_api.routes.swarm import has_left
+from engine_api.structs.issuers import with_issuer
+from pyswarm import __version__
+from pyswarm.api import InfoResponse
+from pyswarm.api.node_commands import ListImages
+from pyswarm.clock import rfc3339
+from pyswarm.images.registries import HUB
+from pyswarm.objects import Node
+from pyswarm.remote import node_client
+from pyswarm.validation.constraints import normal_architecture
+
+
+async def ping(call: Call) -> web.Response:
+    """Alive; the headers say which API is spoken (HEAD: those alone)."""
+    swarm = "locked" if call.backend.locked else "inactive" if await has_left(call) else "active/manager"
+    headers = {"Swarm": swarm, "Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache"}
+    return web.Response(text="OK", headers={**headers, "Builder-Version": "1"})
+
+
+async def version(call: Call) -> web.Response:
+    kernel = platform.release()
+    details = {
+        "ApiVersion": versions.text(versions.NEWEST),
+        "MinAPIVersion": versions.text(versions.OLDEST),
+        "Arch": normal_architecture(platform.machine()),
+        "KernelVersion": kernel,
+        "Os": "linux",
+    }
+    return answer(
+        {
+            "Platform": {"Name": "pyswarm"},
+            "Components": [{"Name": "Engine", "Version": __version__, "Details": details}],
+            "Version": __version__,
+            **details,
+            "GitCommit": "",
+            "GoVersion": f"python{platform.python_version()}",
+            "BuildTime": "",
+            "Experimental": False,
+        }
+    )
+
+
+async def info(call: Call) -> web.Response:
+    if call.backend.locked:
+        config = call.backend.config
+        alone = InfoResponse(version=__version__, node_id=config.node_id, node_addr=config.advertise_addr)
+        return answer(structs.info(alone, None, "locked", manager=False))
+    found = await call.client.info()
+    own = await call.client.get(Node, "self")
+    images = await node_client.ask(call.client, ListImages(all=True, users=False))
+    shown: dict[str, Any] = {
+        **structs.info(found, own),
+        **_DOCKERS,
+        **await _containers(call, found),
+        "Images": len(images),
+        "Plugins": _plugins(own),
+    }
+    left = found.cluster is not None and found.cluster.spec.left
+    shown["Swarm"] = {**shown["Swarm"], **(_NO_SWARM if left else await _swarm(call, shown["Swarm"]))}
+    runtime = call.backend.config.runtime
+    shown |= {"Runtimes": {runtime: {"path": runtime}}, "DefaultRuntime": runtime}
+    if shown["CgroupVersion"] != "2":
+        shown["CgroupVersion"] = "1"  # docker knows no hybrid, which has the controllers of version 1
+    return answer({**shown, "SystemTime": rfc3339(call.backend.clock.now())})
+
+
+async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
+    """The managers count tasks: a container made by hand is one, however often it has run."""
+    by_hand = [("service", each.id) for each in await call.client.services() if each.spec.standalone]
+    runs = await call.client.tasks(by_hand) if by_hand else ()
+    count = found.tasks - len(runs) + len(by_hand)
+    return {"Containers": count, "ContainersStopped": max(0, count - found.tasks_running)}
+
+
+_NO_SWARM: Mapping[str, Any] = {
+    "LocalNodeState": "inactive",
+    "ControlAvailable": False,
+    "NodeID": "",
+    "NodeAddr": "",
+    "Nodes": 0,
+    "Managers": 0,
+    "Cluster": None,
+    "RemoteManagers": None,
+}
+
+
+async def _swarm(call: Call, shown: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Its managers, and who signs certificates."""
+    found = [
+        {"NodeID": each.id, "Addr": each.manager_status.addr}
+        for each in await call.client.nodes([("role", "manager")])
+        if each.manager_status is not None
+    ]
+    whole: Mapping[str, Any] = shown["Cluster"]
+    signed = {**whole, "TLSInfo": with_issuer(whole["TLSInfo"])} if whole else None
+    return {"RemoteManagers": found, "Cluster": signed}
+
+
+_DOCKERS: Mapping[str, Any] = {
+    **dict.fromkeys(("MemoryLimit", "SwapLimit", "CpuCfsPeriod", "CpuCfsQuota", "CPUShares", "CPUSet"), True),
+    **dict.fromkeys(("PidsLimit", "OomKillDisable", "IPv4Forwarding"), True),
+    "LiveRestoreEnabled": True,
+    "IndexServerAddress": HUB,
+    "SecurityOptions": ["name=seccomp,profile=builtin"],
+    "RegistryConfig": {
+        "IndexConfigs": {},
+        "InsecureRegistryCIDRs": ["127.0.0.0/8", "::1/128"],
+        "Mirrors": [],
+    },
+    "Warnings": None,
+    # What says nothing here, and libraries read all the same.
+    **dict.fromkeys(("Debug", "ExperimentalBuild"), False),
+    **dict.fromkeys(("NFd", "NGoroutines", "NEventsListener"), 0),
+    **dict.fromkeys(("OSVersion", "HttpProxy", "HttpsProxy", "NoProxy", "Isolation", "ProductLicense"), ""),
+    "InitBinary": "docker-init",
+    **{name: {"ID": ""} for name in ("ContainerdCommit", "RuncCommit", "InitCommit")},
+    "DefaultAddressPools": [],
+    "CDISpecDirs": ["/etc/cdi", "/var/run/cdi"],
+    **dict.fromkeys(("DriverStatus", "GenericResources")),
+}
+"""What clients look for, or warn people of where it is missing."""
+
+
+def _plugins(node: Node) -> Mapping[str, list[str] | None]:
+    """The node's, by kind."""
+    pairs = [each.partition("/") for each in node.description.plugins]
+    kinds = ("Volume", "Network", "Log")
+    return {
+        **{kind: sorted(name for what, _, name in pairs if what == kind) for kind in kinds},
+        "Authorization": None,
+    }
+
+
+async def plugins(call: Call) -> web.Response:
+    """None can be installed; what is built in is in /info."""
+    del call
+    return answer([])
+
+
+async def no_plugin(call: Call) -> web.Response:
+    """None is there but those built in."""
+    return refusal(404, f'plugin "{call.part("name")}" not found')
+
+
+ROUTES = (
+    Route("HEAD", "/_ping", ping),
+    Route("GET", "/_ping", ping),
+    Route("GET", "/version", version),
+    Route("GET", "/info", info),
+    Route("GET", "/plugins", plugins),
+    Route("GET", "/plugins/{name:.+}/json", no_plugin),
+    Route("POST", "/plugins/{name:.+}/enable", no_plugin),
+    Route("POST", "/plugins/{name:.+}/disable", no_plugin),
+    Route("DELETE", "/plugins/{name:.+}", no_plugin),
+)

@@ -1,0 +1,77 @@
+"""Tasks."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.http.request import Call, Route, answer, begun
+from engine_api.routes import logs
+from engine_api.structs.fields import Json
+from pyswarm.objects import Service, Task
+from pyswarm.status.up_to_date import Known, Matcher
+
+UP_TO_DATE = "_up-to-date"
+"""Not in the reference: docker's client asks for tasks of the present spec alone while it waits for a service."""
+
+
+async def ls(call: Call) -> web.StreamResponse:
+    """A long list is sent as its parts come from the managers: one of them is in memory at a time."""
+    filters = [pair for pair in call.filters() if pair[0] != UP_TO_DATE]
+    page = await call.client.page("task", filters)
+    shown = await _showing(call)
+    if not page.next:
+        return answer(list(shown(page.tasks)))
+    response, comma = await begun(call, "application/json"), ""
+    await response.write(b"[")
+    while True:
+        if text := ",".join(json.dumps(each, separators=(",", ":")) for each in shown(page.tasks)):
+            await response.write(f"{comma}{text}".encode())
+            comma = ","
+        if not page.next:
+            await response.write_eof(b"]\n")
+            return response
+        page = await call.client.page("task", filters, page.next)
+
+
+async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
+    """What is told of tasks: nothing of containers made by hand, whose services are not shown either."""
+    services = {service.id: service for service in await call.client.services()}
+    networks = {network.id: network for network in await call.client.networks()}
+    matchers: dict[str, Matcher] | None = None
+    if (UP_TO_DATE, "true") in call.filters():
+        known = Known({node.id: node for node in await call.client.nodes()}, services)
+        matchers = {id: Matcher(known, service) for id, service in services.items()}
+
+    def meant(task: Task) -> bool:
+        if _by_hand(task, services.get(task.service_id)):
+            return False
+        return matchers is None or (task.service_id in matchers and matchers[task.service_id].clean(task))
+
+    return lambda tasks: (structs.task(each, networks) for each in tasks if meant(each))
+
+
+def _by_hand(task: Task, service: Service | None) -> bool:
+    """Of a container that was removed, the task alone tells it."""
+    return bool(task.layer or (service is not None and service.spec.standalone))
+
+
+async def inspect(call: Call) -> web.Response:
+    task = await call.client.get(Task, call.part("id"))
+    networks = {network.id: network for network in await call.client.networks()}
+    return answer(structs.task(task, networks))
+
+
+async def show_logs(call: Call) -> web.StreamResponse:
+    task = await call.client.get(Task, call.part("id"))
+    return await logs.stream(call, logs.request(call, tasks=(task.id,)), tty=task.spec.container.tty)
+
+
+ROUTES = (
+    Route("GET", "/tasks", ls),
+    Route("GET", "/tasks/{id}", inspect),
+    Route("GET", "/tasks/{id}/logs", show_logs),
+)

@@ -1,0 +1,166 @@
+"""Volumes: the cluster's records, and those that nodes have made for containers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, cast
+
+from aiohttp import web
+
+from engine_api import structs
+from engine_api.containers.view import Container, containers
+from engine_api.http.request import Call, Route, answer, done
+from pyswarm.api.node_commands import ListVolumes
+from pyswarm.client import Client
+from pyswarm.clock import RandomIds
+from pyswarm.docker.filters import by_key, met
+from pyswarm.docker.labels import ANONYMOUS, carries
+from pyswarm.docker.names import part_of
+from pyswarm.docker.pruning import chosen
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.objects import Volume
+from pyswarm.remote import node_client, volumes
+
+Row = Mapping[str, Any]
+
+
+async def _on_node(client: Client) -> dict[str, Row]:
+    """The volumes of this manager's node by name."""
+    with suppress(PyswarmError):
+        return {each["Name"]: _row(each) for each in await node_client.ask(client, ListVolumes())}
+    return {}
+
+
+def _row(found: Mapping[str, Any]) -> Row:
+    return {name: value for name, value in found.items() if name not in ("Anonymous", "Tasks")}
+
+
+async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> dict[str, Row]:
+    base = f"{(await client.info()).state_dir}/agent/volumes"
+    return {
+        each.spec.name: structs.volume(each, f"{base}/{each.spec.name}/_data")
+        for each in await client.volumes(pairs)
+    }
+
+
+async def ls(call: Call) -> web.Response:
+    """The cluster's own, and what this node has beside them."""
+    client, pairs = call.client, call.filters()
+    found = await _records(client, pairs)
+    known = {each.spec.name for each in await client.volumes()} if pairs else set(found)
+    used: set[str] = set()
+    if any(key == "dangling" for key, _ in pairs):
+        used = await volumes.mounted(client)
+        used |= {each["Name"] for each in await node_client.ask(client, ListVolumes()) if each.get("Tasks")}
+    for name, row in (await _on_node(client)).items():
+        if name not in known and _passes(row, pairs, used=name in used):
+            found[name] = row
+    return answer({"Volumes": [found[name] for name in sorted(found)], "Warnings": None})
+
+
+def _passes(row: Row, pairs: tuple[tuple[str, str], ...], *, used: bool) -> bool:
+    def holds(key: str, value: str) -> bool:
+        return {
+            "name": part_of(value, row["Name"]),
+            "label": carries(row.get("Labels") or {}, value),
+            "driver": value == "local",
+            "dangling": used != (value.lower() in ("true", "1")),
+        }.get(key, False)
+
+    return met(by_key(pairs), holds)
+
+
+async def inspect(call: Call) -> web.Response:
+    return answer(await _found(call.client, call.part("name")))
+
+
+async def _found(client: Client, name: str) -> Row:
+    """Raises NotFound."""
+    found = (await _records(client, (("name", name),))).get(name) or (await _on_node(client)).get(name)
+    if found is None:
+        raise NotFound(f"get {name}: no such volume")
+    return found
+
+
+async def create(call: Call) -> web.Response:
+    """What exists already with that name is the answer, as with docker."""
+    spec = structs.volume_spec(await call.body() or {})
+    if spec.driver.name not in ("", "local"):
+        name = spec.driver.name
+        raise NotFound(f'error looking up volume plugin {name}: plugin "{name}" not found: use local')
+    if not spec.name:
+        name = RandomIds().new_id() + RandomIds().new_id()
+        spec = replace(spec, name=name, labels={**spec.labels, ANONYMOUS: ""})
+    with suppress(NotFound):
+        return answer(await _found(call.client, spec.name), 201)
+    made = cast("Volume", await call.client.create(spec))
+    return answer(await _found(call.client, made.spec.name), 201)
+
+
+async def update(call: Call) -> web.Response:
+    """Docker changes volumes of its cluster storage plugins alone."""
+    await _found(call.client, call.part("name"))
+    raise Invalid("volume update is only valid for cluster volumes, and those need a plugin for storage")
+
+
+async def remove(call: Call) -> web.Response:
+    """The record, and the data on every node."""
+    name = call.part("name")
+    try:
+        await _found(call.client, name)
+    except NotFound:
+        if call.flag("force"):
+            return done(204)
+        raise
+    if not call.flag("force"):
+        with suppress(NotFound):
+            await volumes.refuse_away(call.client, await call.client.get(Volume, name))
+    try:
+        await call.client.remove("volume", name, force=call.flag("force"))
+    except NotFound:
+        # The node's own: it does not know of containers that were never started.
+        if waiting := [each for each in await _users(call.client, name) if each.service is not None]:
+            raise _in_use(name, waiting) from None
+    except Conflict as error:
+        raise _in_use(name, await _users(call.client, name), str(error)) from None
+    await volumes.remove_copies(call.client, name)
+    return done(204)
+
+
+def _in_use(name: str, users: Sequence[Container], otherwise: str = "") -> Conflict:
+    return Conflict(
+        f"remove {name}: volume is in use - [{', '.join(each.id for each in users) or otherwise}]"
+    )
+
+
+async def _users(client: Client, name: str) -> list[Container]:
+    """The containers that have the volume."""
+    found = containers(await client.services(), await client.tasks())
+    return [each for each in found if any(mount.source == name for mount in each.spec.container.mounts)]
+
+
+async def prune(call: Call) -> web.Response:
+    """Remove this node's volumes that nothing uses: those without a name, with the filter `all=true` others too."""
+    pairs = call.filters()
+    everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
+    meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
+    pruned = await volumes.prune(
+        call.client,
+        meant,
+        named=everything,
+        trying=lambda: suppress(Conflict, NotFound),
+        on=call.backend.config.node_id,
+    )
+    return answer({"VolumesDeleted": pruned["deleted"], "SpaceReclaimed": pruned["reclaimed"]})
+
+
+ROUTES = (
+    Route("GET", "/volumes", ls),
+    Route("POST", "/volumes/create", create),
+    Route("POST", "/volumes/prune", prune),
+    Route("GET", "/volumes/{name}", inspect),
+    Route("PUT", "/volumes/{name}", update),
+    Route("DELETE", "/volumes/{name}", remove),
+)

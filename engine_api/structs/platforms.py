@@ -1,0 +1,64 @@
+"""The platforms that clients name: `linux/arm/v7`, `arm64`, or the same as an object of JSON; pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from engine_api.structs.fields import Json, as_object, as_text
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.validation.constraints import normal_architecture
+
+_SYSTEMS = ("linux", "windows", "darwin", "freebsd")
+_ARCHITECTURES = ("386", "amd64", "arm", "arm64", "loong64", "mips64le", "ppc64le", "riscv64", "s390x")
+
+
+@dataclass(frozen=True, slots=True)
+class Platform:
+    os: str
+    architecture: str = ""
+    """Any, where it is not said."""
+    variant: str = ""
+
+    def __str__(self) -> str:
+        return "/".join(filter(None, (self.os, self.architecture, self.variant)))
+
+
+def read(texts: Iterable[str]) -> Sequence[Platform]:
+    """Of the values of a parameter. Raises Invalid."""
+    return [_of_json(text) if text.startswith("{") else _of_words(text) for text in texts if text]
+
+
+def _of_words(text: str) -> Platform:
+    first, _, rest = text.lower().partition("/")
+    architecture, _, variant = rest.partition("/")
+    if rest or first in _SYSTEMS:
+        return Platform(first, normal_architecture(architecture), variant)
+    if normal_architecture(first) not in _ARCHITECTURES:
+        raise Invalid(
+            f'invalid platform "{text}": unknown operating system or architecture: write linux/arm64'
+        )
+    return Platform("linux", normal_architecture(first))
+
+
+def _of_json(text: str) -> Platform:
+    try:
+        body = as_object(json.loads(text), "platform")
+    except (ValueError, RecursionError):
+        raise Invalid(f"invalid platform {text!r}: it is no JSON") from None
+    os, architecture, variant = (as_text(body.get(name), name) for name in ("os", "architecture", "variant"))
+    return Platform(os or "linux", normal_architecture(architecture), variant)
+
+
+def check(name: str, image: Json, wanted: Sequence[Platform]) -> None:
+    """Raise NotFound for an image of none of the platforms, at which docker's client pulls one: a node keeps an image
+    for one platform."""
+    own = Platform(image.get("Os") or "linux", normal_architecture(image.get("Architecture") or ""))
+    if wanted and not any(
+        each.os == own.os and each.architecture in ("", own.architecture) for each in wanted
+    ):
+        raise NotFound(
+            f"image with reference {name} was found but its platform ({own}) does not match the specified "
+            f"platform ({', '.join(map(str, wanted))})"
+        )

@@ -1,0 +1,1 @@
+"""Authentication and role-based access control (RBAC) for the control API."""

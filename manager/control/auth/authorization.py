@@ -1,0 +1,155 @@
+"""Stands in front of the Control service on the leading manager: lets the users whom the cluster knows call what their
+role allows, and ends their streams as soon as that changes. Administrators pass."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Any, cast
+
+from manager.control import query
+from manager.control.auth import command_permissions
+from manager.control.auth.rbac import NEEDS, Access, access_of
+from manager.control.service import Control
+from manager.controller import Controller
+from manager.state import Changed, View
+from pyswarm.api import METHODS, ExecInputMessage, Method, NodeCommand
+from pyswarm.clock import Clock
+from pyswarm.concurrency import until_cut
+from pyswarm.errors import PermissionDenied, PyswarmError
+from pyswarm.objects import Cluster, Task
+from pyswarm.transport.rpc import Peer, snake
+
+log = logging.getLogger(__name__)
+
+# `Any`: requests and answers of every method.
+
+
+class Guard:
+    """The handler of the Control service for whoever calls. What a user reads and writes is judged behind it."""
+
+    def __init__(self, control: Control, controller: Controller, clock: Clock) -> None:
+        self._controller = controller
+        self._clock = clock
+        self._streams: dict[tuple[Peer, Access], set[asyncio.Task[None]]] = {}
+        controller.observe(self._observe)
+        for method in METHODS:
+            if method.service == "Control":
+                handler = getattr(control, snake(method.name))
+                make = self._streaming if method.server_stream else self._unary
+                setattr(self, snake(method.name), make(method, handler))
+
+    def _unary(self, method: Method, handler: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+        async def call(request: Any, peer: Peer) -> Any:
+            if peer.role == "user":
+                await self._admit(method, peer)
+            return await handler(request, peer)
+
+        return call
+
+    def _streaming(
+        self, method: Method, handler: Callable[..., AsyncIterator[Any]]
+    ) -> Callable[..., AsyncIterator[Any]]:
+        async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
+            if peer.role == "user":
+                access = await self._admit(method, peer)
+                asked = self._judged(request, peer) if method.client_stream else request
+                messages = self._while_allowed(
+                    cast("AsyncGenerator[Any, None]", handler(asked, peer)), peer, access
+                )
+            else:
+                messages = cast("AsyncGenerator[Any, None]", handler(request, peer))
+            async with aclosing(messages):
+                async for message in messages:
+                    yield message
+
+        return call
+
+    async def _admit(self, method: Method, peer: Peer) -> Access:
+        access = await self._controller.read(lambda view: access_of(view, peer, self._clock.now()))
+        try:
+            access.need(NEEDS.get(method.name, "admin"), f"do this ({method.name})")
+        except PermissionDenied as error:
+            log.warning("refused: %s", error)
+            raise
+        return access
+
+    async def _judged(self, messages: AsyncIterator[Any], peer: Peer) -> AsyncGenerator[Any, None]:
+        """The messages of somebody who talks to a node; the first one says what about."""
+        first = await anext(messages, None)
+        if first is None:
+            return
+        yield await self._controller.read_latest(lambda view: self._judge(view, first, peer))
+        async for message in messages:
+            yield message
+
+    def _judge(
+        self, view: View, first: NodeCommand | ExecInputMessage, peer: Peer
+    ) -> NodeCommand | ExecInputMessage:
+        """The message, which names the very task that was looked at."""
+        access = access_of(view, peer, self._clock.now())
+        if isinstance(first, NodeCommand):
+            command_permissions.judge(access, view, first)
+            return first
+        if first.start is None:
+            return first
+        task = query.find(view, "task", first.start.task, access.sees)
+        if not isinstance(task, Task) or not command_permissions.may_enter(access, task):
+            raise PermissionDenied(
+                f"{access.name} may not enter {query.display_name(task)}: that needs the role operator for its stack, "
+                "and admin where it has rights on its node"
+            )
+        if first.start.privileged:
+            access.need("admin", "run a privileged command")
+        return replace(first, start=replace(first.start, task=task.id))
+
+    # ------------------------------------------------------------------------------ rights that change
+
+    async def _while_allowed(
+        self, stream: AsyncGenerator[Any, None], peer: Peer, access: Access
+    ) -> AsyncGenerator[Any, None]:
+        tasks = self._streams.setdefault((peer, access), set())
+        end = None
+        if access.until:
+            left = access.until - self._clock.now()
+            end = asyncio.get_running_loop().call_later(left, _cut, tasks)
+        try:
+            async with aclosing(until_cut(stream, tasks, _changed)) as messages:
+                async for message in messages:
+                    yield message
+        finally:
+            if end is not None:
+                end.cancel()
+            if not tasks:
+                self._streams.pop((peer, access), None)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if not self._streams or not any(_of_users(changed) for changed in changes):
+            return
+        for (peer, access), tasks in self._streams.items():
+            if self._now(peer) != access:
+                _cut(tasks)
+
+    def _now(self, peer: Peer) -> Access | None:
+        try:
+            return access_of(self._controller.state.view, peer, self._clock.now())
+        except PyswarmError:
+            return None
+
+
+def _cut(tasks: Iterable[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+
+
+def _changed() -> PermissionDenied:
+    return PermissionDenied("what you may do was changed: ask again")
+
+
+def _of_users(changed: Changed) -> bool:
+    before, after = changed.before, changed.after
+    return isinstance(before, Cluster) and isinstance(after, Cluster) and before.users != after.users

@@ -1,0 +1,167 @@
+"""What of a service's spec gives its containers more than a container has: the node's files, devices, networks, rights.
+
+Who may ask for it has the node, and with a manager's node the cluster: so it is for administrators. Each field of a
+container is either in `HARMLESS` or has a row in `_ASKED`; one that is in neither counts as power as soon as it is
+used. Pure.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from pyswarm.specs import ContainerSpec, Driver, Hook, Mount, TaskSpec, VolumeSpec
+
+HARMLESS = frozenset(
+    (
+        *("image", "pull_policy", "command", "args", "env", "dir", "user", "groups", "group_add", "labels"),
+        *("hostname", "domainname", "hosts", "dns_nameservers", "dns_search", "dns_options", "links"),
+        *(
+            "init",
+            "tty",
+            "open_stdin",
+            "attach_first",
+            "stdin_once",
+            "console_size",
+            "read_only",
+            "no_new_privileges",
+            "cap_drop",
+        ),
+        *("stop_signal", "stop_grace_period", "healthcheck", "ulimits", "sysctls", "shm_size", "storage_opt"),
+        *("secrets", "configs", "device_requests", "mac_address"),
+    )
+)
+"""Fields of ContainerSpec that reach nothing outside of the container. Secrets and configs are judged by whose they are
+(`manager.control.auth.rbac`); the kernel takes sysctls of the container's own namespaces alone; `device_requests` name
+what the node's administrator has declared for containers (CDI)."""
+_CAPABILITIES = (
+    "CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL "
+    "AUDIT_WRITE IPC_LOCK"
+)
+CAPABILITIES = frozenset(_CAPABILITIES.split())
+"""Those that a container has anyhow, and the right to keep memory out of the swap."""
+MOUNTS = ("volume", "tmpfs", "image")
+_TMPFS = "size mode uid gid nr_inodes nr_blocks ro rw exec noexec suid nosuid dev nodev noatime relatime"
+TMPFS_OPTIONS = frozenset(_TMPFS.split())
+"""Words of tmpfs(5). Others would make it another mount: `bind` one of the node's files."""
+OWN = ("", "private", "none", "shareable")
+"""Words for a namespace of the container's own."""
+LOCAL_LOGS = ("", "none", "local", "json-file", "journald")
+_SERVER = re.compile(r"((udp|tcp|tcp\+tls)://)?[\w.:\[\]-]*")
+_LOG_FILES = ("syslog-tls-ca-cert", "syslog-tls-cert", "syslog-tls-key")
+_PLACEHOLDER = re.compile(r"\{\{ *\.(Task\.(Slot|ID|Name)|Service\.(ID|Name)|Node\.(ID|Hostname)) *\}\}")
+"""What a volume's name may have of a template. Others become any text on the node, where nobody judges them."""
+
+
+def of_task(task: TaskSpec) -> list[str]:
+    """What its container would have beyond its own, in the words of a Compose file."""
+    container = task.container
+    found = [word for field in dataclasses.fields(ContainerSpec) for word in _of_field(container, field)]
+    if task.runtime:
+        found.append(f"runtime: {task.runtime}")
+    if task.log_driver is not None and task.log_driver.name not in LOCAL_LOGS:
+        found += [
+            f"logging: {key}" for key, value in task.log_driver.options.items() if _of_the_node(key, value)
+        ]
+    return found
+
+
+def _of_the_node(key: str, value: str) -> bool:
+    """Whether an option of a log driver names a file or a socket there."""
+    return key in _LOG_FILES or (
+        key.endswith("address") and ("unix" in value.lower() or not _SERVER.fullmatch(value))
+    )
+
+
+def _of_field(container: ContainerSpec, field: dataclasses.Field[Any]) -> Iterable[str]:
+    if field.name in HARMLESS:
+        return ()
+    value = getattr(container, field.name)
+    if field.name in _ASKED:
+        return _ASKED[field.name](value)
+    return () if value == _default(field) else (field.name,)
+
+
+def _default(field: dataclasses.Field[Any]) -> Any:
+    return field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
+
+
+def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
+    """What of a change of a volume is an administrator's. restic runs as root, on files of the node; the commands run
+    in whichever container has the volume."""
+    found = of_driver(spec.driver) if spec.driver != former.driver else []
+    new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, former))
+    changed = {
+        "backup": new != old,
+        "before": spec.before != former.before,
+        "after": spec.after != former.after,
+    }
+    return [*found, *(name for name, differs in changed.items() if differs)]
+
+
+def of_driver(driver: Driver | None) -> list[str]:
+    """The same of a volume: the local driver mounts whatever its options say."""
+    if driver is None:
+        return []
+    if driver.name not in ("", "local"):
+        return [f"driver: {driver.name}"]
+    options = driver.options
+    if not options:
+        return []
+    if options.get("type") != "tmpfs":
+        return [f"driver_opts: {options.get('type') or options.get('device') or 'o'}"]
+    if options.get("device", "tmpfs") not in ("tmpfs", "none"):
+        return ["driver_opts: device"]
+    if any("{{" in value for value in options.values()):
+        return ["driver_opts: a template"]
+    wrong = _no_tmpfs(options.get("o", "").split(","))
+    return [f"driver_opts: {wrong}"] if wrong else []
+
+
+def _no_tmpfs(options: Iterable[str]) -> str:
+    """The first option that tmpfs does not have; "" for none."""
+    words = (option.partition("=")[0].strip().lower() for option in options)
+    return next((word for word in words if word and word not in TMPFS_OPTIONS), "")
+
+
+def _mounts(mounts: Iterable[Mount]) -> Iterable[str]:
+    for mount in mounts:
+        if mount.type not in MOUNTS:
+            yield f"{mount.type} {mount.source}"
+        elif "{{" in _PLACEHOLDER.sub("", mount.source):
+            yield f"a template in {mount.source}"
+        elif wrong := _no_tmpfs(mount.tmpfs_options):
+            yield f"tmpfs: {wrong}"
+        else:
+            yield from of_driver(mount.volume_driver)
+
+
+def _capabilities(names: Iterable[str]) -> Iterable[str]:
+    for name in names:
+        if name.strip().upper().removeprefix("CAP_") not in CAPABILITIES:
+            yield f"cap_add: {name}"
+
+
+def _hooks(hooks: Iterable[Hook]) -> Iterable[str]:
+    return ["a privileged hook"] if any(hook.privileged for hook in hooks) else ()
+
+
+def _namespace(name: str) -> Callable[[str], Iterable[str]]:
+    return lambda value: () if value in OWN else (f"{name}: {value}",)
+
+
+_ASKED: Mapping[str, Callable[[Any], Iterable[str]]] = {
+    "mounts": _mounts,
+    "cap_add": _capabilities,
+    "post_start": _hooks,
+    "pre_stop": _hooks,
+    "network_mode": _namespace("network_mode"),
+    "pids_mode": _namespace("pid"),
+    "ipc_mode": _namespace("ipc"),
+    "uts_mode": _namespace("uts"),
+    "cgroup_mode": _namespace("cgroup"),
+    "oom_score_adj": lambda value: () if value >= 0 else ("oom_score_adj",),
+}
+"""By field (`Any`: each has a type of its own): what of a value is power."""

@@ -1,0 +1,264 @@
+"""The people whom the cluster knows: made, changed and removed by administrators; signed in on the managers' page.
+
+They lie in the cluster's record (`pyswarm.objects.User`). What they may do is `manager.control.auth.rbac`'s.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+import secrets
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from manager.control.auth import passwords
+from manager.control.auth.login_rate_limit import Attempts
+from manager.control.auth.rbac import RANK, access_of, session_digest
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import (
+    Empty,
+    RemoveUserRequest,
+    SaveUserRequest,
+    SetPasswordRequest,
+    SignInRequest,
+    SignInResponse,
+    UsersResponse,
+)
+from pyswarm.clock import Clock
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable
+from pyswarm.objects import Cluster, Grant, SignedIn, User
+from pyswarm.transport.rpc import Peer
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+MOST = 1_000
+"""Users: the cluster's record holds them all."""
+MOST_GRANTS = 100
+MOST_SESSIONS = 10
+"""Of one user; the oldest ends for a new one."""
+SESSION = 12 * 3600.0
+"""Seconds that somebody is signed in."""
+WAITING = 20
+"""Passwords that may wait to be looked at: one at a time is, since each takes 32 MiB."""
+WRONG = "the name or the password is not right"
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@+-]{0,62}")
+_STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
+
+
+class People:
+    """The part of the Control service that is about users."""
+
+    def __init__(
+        self,
+        controller: Controller,
+        clock: Clock,
+        seal: Callable[[bytes], bytes],
+        unseal: Callable[[bytes], bytes],
+    ) -> None:
+        self._controller = controller
+        self._clock = clock
+        self._seal = seal
+        self._unseal = unseal
+        self._attempts = Attempts()
+        self._looking = asyncio.Lock()
+        self._waiting = 0
+
+    async def users(self, request: Empty, peer: Peer) -> UsersResponse:
+        return UsersResponse(users=tuple(map(shown, await self._controller.read_latest(users_of))))
+
+    async def save_user(self, request: SaveUserRequest, peer: Peer) -> User:
+        _check(request)
+        digest = await self._digest(request.password) if request.password else b""
+
+        def write(tx: Transaction) -> User:
+            users = users_of(tx.view)
+            known = next((user for user in users if user.name == request.name), None)
+            if known is None:
+                saved = _new(tx, request, users)
+            elif request.create:
+                raise Conflict(f"user {request.name} already exists")
+            else:
+                saved = replace(known, grants=request.grants or known.grants)
+            if request.renew:
+                saved = replace(saved, id=tx.view.new_id(), sessions=())
+            if digest:
+                saved = replace(saved, password=digest, sessions=())
+            self._put(tx, peer, [*(user for user in users if user is not known), saved])
+            return saved
+
+        return shown(await self._controller.submit(write))
+
+    async def remove_user(self, request: RemoveUserRequest, peer: Peer) -> Empty:
+        def write(tx: Transaction) -> None:
+            user = named(users_of(tx.view), request.name)
+            self._put(tx, peer, [each for each in users_of(tx.view) if each is not user])
+
+        await self._controller.submit(write)
+        return Empty()
+
+    async def set_password(self, request: SetPasswordRequest, peer: Peer) -> Empty:
+        """Their own for everybody who knows it, anybody's for administrators. All sessions end."""
+        access = await self._controller.read_latest(lambda view: access_of(view, peer, self._clock.now()))
+        name = request.name or access.name
+        if not access.everything:
+            if name != access.name:
+                raise PermissionDenied(f"{access.name} may not set the password of {name}")
+            await self._recognise(name, request.current, f"user {access.user_id}")
+        passwords.check(request.password)
+        digest = await self._digest(request.password)
+
+        def write(tx: Transaction) -> None:
+            user = named(users_of(tx.view), name)
+            changed = replace(user, password=digest, sessions=())
+            self._put(tx, peer, _with(users_of(tx.view), changed), own=user.id == access.user_id)
+
+        await self._controller.submit(write)
+        return Empty()
+
+    # ------------------------------------------------------------------------------ sessions
+
+    async def sign_in(self, request: SignInRequest, peer: Peer) -> SignInResponse:
+        del peer
+        known = await self._recognise(request.name, request.password, request.source)
+        token, now = secrets.token_urlsafe(32), self._clock.now()
+
+        def write(tx: Transaction) -> None:
+            users = users_of(tx.view)
+            user = next((each for each in users if each.id == known.id), None)
+            if user is None or user.password != known.password:
+                raise PermissionDenied(WRONG)
+            lasting = [each for each in user.sessions if each.ends > now][1 - MOST_SESSIONS :]
+            session = SignedIn(digest=session_digest(token), ends=now + SESSION)
+            _write(tx, _with(users, replace(user, sessions=(*lasting, session))))
+
+        await self._controller.submit(write)
+        log.info("%s has signed in from %s", known.name, request.source or "this machine")
+        return SignInResponse(session=token, ends=now + SESSION)
+
+    async def sign_out(self, request: Empty, peer: Peer) -> Empty:
+        digest = session_digest(peer.session)
+
+        def write(tx: Transaction) -> None:
+            users = users_of(tx.view)
+            for user in users:
+                left = tuple(each for each in user.sessions if each.digest != digest)
+                if left != user.sessions:
+                    _write(tx, _with(users, replace(user, sessions=left)))
+
+        if peer.session:
+            await self._controller.submit(write)
+        return Empty()
+
+    async def _recognise(self, name: str, password: str, source: str) -> User:
+        """The user who has this name and password. Raises PermissionDenied, for an unknown name with the same words and
+        after the same time."""
+        self._attempts.check(name, source, self._clock.now())
+        users = await self._controller.read_latest(users_of)
+        user = next((each for each in users if each.name == name), None)
+        stored = self._unseal(user.password) if user is not None and user.password else b""
+        fits = await self._slowly(lambda: passwords.fits(password, stored))
+        if user is None or not fits:
+            self._attempts.failed(name, source, self._clock.now())
+            log.warning("a wrong password for %r from %s", name[:100], source or "this machine")
+            raise PermissionDenied(WRONG)
+        self._attempts.succeeded(name, source)
+        return user
+
+    async def _digest(self, password: str) -> bytes:
+        return self._seal(await self._slowly(lambda: passwords.digest(password)))
+
+    async def _slowly(self, work: Callable[[], T]) -> T:
+        if self._waiting >= WAITING:
+            raise Unavailable("too many people sign in at once: try again in a moment")
+        self._waiting += 1
+        try:
+            async with self._looking:
+                return await asyncio.to_thread(work)
+        finally:
+            self._waiting -= 1
+
+    @staticmethod
+    def _put(tx: Transaction, peer: Peer, users: Sequence[User], *, own: bool = False) -> None:
+        """`own` is for what everybody may change of themselves."""
+        access = access_of(tx.view, peer, tx.now)
+        if not (own or access.everything):
+            raise PermissionDenied(f"{access.name} may not change users: that needs the role admin")
+        tx.by = access.name
+        _write(tx, users)
+
+
+def users_of(view: View) -> Sequence[User]:
+    return view.cluster.users if view.cluster is not None else ()
+
+
+def named(users: Collection[User], name: str) -> User:
+    """Raises NotFound."""
+    for user in users:
+        if user.name == name:
+            return user
+    raise NotFound(f"no such user: {name}{did_you_mean(name, [user.name for user in users])}")
+
+
+def shown(user: User) -> User:
+    """Without what nobody may read back."""
+    return replace(user, password=b"", sessions=())
+
+
+def _write(tx: Transaction, users: Sequence[User]) -> None:
+    cluster: Cluster | None = tx.view.cluster
+    if cluster is None:
+        raise NotFound("this cluster has no record of itself yet")
+    tx.put(replace(cluster, users=tuple(sorted(users, key=lambda user: user.name))))
+
+
+def _with(users: Sequence[User], changed: User) -> Sequence[User]:
+    return [changed if user.name == changed.name else user for user in users]
+
+
+def _new(tx: Transaction, request: SaveUserRequest, users: Sequence[User]) -> User:
+    if not request.create:
+        named(users, request.name)
+    if any(user.name.lower() == request.name.lower() for user in users):
+        raise Conflict(
+            f"a user whose name differs from {request.name} in upper and lower case alone exists already"
+        )
+    if len(users) >= MOST:
+        raise Invalid(f"a cluster knows {MOST} users at most")
+    if not request.grants:
+        raise Invalid(f"user {request.name}: say what they may do")
+    return User(id=tx.view.new_id(), name=request.name, grants=request.grants, created_at=tx.now)
+
+
+def _check(request: SaveUserRequest) -> None:
+    """Raises Invalid."""
+    if not _NAME.fullmatch(request.name):
+        raise Invalid(
+            f"invalid user name {request.name[:100]!r}: use up to 63 letters, digits and _ . @ + -, the first a letter "
+            "or a digit"
+        )
+    if request.name == "root":
+        raise Invalid("root is who works on a manager itself: take another name")
+    if request.password:
+        passwords.check(request.password)
+    if len(request.grants) > MOST_GRANTS:
+        raise Invalid(f"user {request.name}: {MOST_GRANTS} roles at most")
+    for grant in request.grants:
+        _check_grant(grant)
+
+
+def _check_grant(grant: Grant) -> None:
+    if grant.role not in RANK:
+        raise Invalid(f"unknown role {grant.role!r}: one of {', '.join(RANK)}")
+    if grant.stack and not _STACK.fullmatch(grant.stack):
+        raise Invalid(f"invalid stack name {grant.stack!r}")
+    if grant.stack and grant.role == "admin":
+        raise Invalid(
+            f"nobody can be admin of stack {grant.stack} alone: who may give containers rights on their node has the "
+            f"cluster; operator={grant.stack} is the role for a stack"
+        )

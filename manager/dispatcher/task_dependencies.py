@@ -1,0 +1,65 @@
+"""What the tasks of a node need of the cluster: secrets, configs, volumes and networks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from manager.scheduler.usage import volumes_of
+from manager.state import View
+from pyswarm.objects import (
+    Config,
+    Network,
+    Secret,
+    Task,
+    TaskState,
+    Volume,
+)
+from pyswarm.specs import FileReference
+from pyswarm.status.tasks import holds_resources
+
+
+def told(task: Task) -> bool:
+    """Whether the task's node is told of it: from ASSIGNED on until its record is deleted."""
+    return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
+
+
+@dataclass(slots=True)
+class Needs:
+    """What the live tasks of a node need."""
+
+    secrets: dict[str, Secret] = field(default_factory=dict[str, Secret])
+    configs: dict[str, Config] = field(default_factory=dict[str, Config])
+    volumes: dict[str, Volume] = field(default_factory=dict[str, Volume])
+    networks: dict[str, None] = field(default_factory=dict[str, None])
+
+
+def needs_of(view: View, tasks: Iterable[Task]) -> Needs:
+    needs = Needs()
+    for task in tasks:
+        if not holds_resources(task):
+            continue
+        container = task.spec.container
+        for reference in container.secrets:
+            if (secret := _referenced(view, Secret, reference)) is not None:
+                needs.secrets[secret.id] = secret
+        for reference in container.configs:
+            if (config := _referenced(view, Config, reference)) is not None:
+                needs.configs[config.id] = config
+        for name in volumes_of(task):
+            if (volume := view.by_name(Volume, name)) is not None:
+                needs.volumes[volume.id] = volume
+        for attachment in task.networks:
+            if view.get(Network, attachment.network_id) is not None:
+                needs.networks[attachment.network_id] = None
+    return needs
+
+
+_File = TypeVar("_File", Secret, Config)
+
+
+def _referenced(view: View, kind: type[_File], reference: FileReference) -> _File | None:
+    if reference.source_id:
+        return view.get(kind, reference.source_id)
+    return view.by_name(kind, reference.source_name)

@@ -1,0 +1,66 @@
+"""Whether a task of a service's present spec would find a place once another one has gone: by the scheduler's filters.
+
+An update asks before it stops something that runs: nothing goes whose successor would fit nowhere. Tasks that were told
+to stop count as gone, since what they hold is free soon.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from dataclasses import replace
+
+from manager.orchestrator.slots import ServiceContext, Slot
+from manager.orchestrator.tasks import blank_task
+from manager.scheduler.filters import Request, explain, reason_against, request_of
+from manager.scheduler.usage import Usage
+from pyswarm.objects import NetworkAttachment, Node
+from pyswarm.status.tasks import is_global, wanted
+
+
+class Room:
+    """Looks for places for one service, with what is on the nodes at one moment."""
+
+    def __init__(self, context: ServiceContext) -> None:
+        self._context = context
+        self._elsewhere: dict[Request, str] = {}
+
+    def without(self, slot: Slot) -> str:
+        """Why no node would take the slot's next task if the present ones were gone; "" when one would."""
+        request = self._request(slot)
+        gone = {task.id for task in slot.live}
+        for node_id in dict.fromkeys(task.node_id for task in slot.live):
+            node = self._context.view.get(Node, node_id)
+            if node is not None and not self._reason(request, node, gone):
+                return ""
+        return self.beside(slot)
+
+    def beside(self, slot: Slot) -> str:
+        """Why no node takes one task more, for this slot; "" when one does."""
+        request = self._request(slot)
+        if is_global(self._context.service):
+            node = self._context.view.get(Node, slot.node_id)
+            return explain({self._reason(request, node, ()): 1}) if node is not None else "its node is gone"
+        known = self._elsewhere.get(request)
+        if known is None:
+            known = self._elsewhere[request] = self._search(request)
+        return known
+
+    def _search(self, request: Request) -> str:
+        reasons: Counter[str] = Counter()
+        for node in self._context.view.nodes():
+            reason = self._reason(request, node, ())
+            if not reason:
+                return ""
+            reasons[reason] += 1
+        return explain(reasons)
+
+    def _request(self, slot: Slot) -> Request:
+        """What the slot's next task will ask for."""
+        task = blank_task(self._context.view, self._context.service, slot=slot.number, node_id=slot.node_id)
+        networks = tuple(NetworkAttachment(network_id=wish.target) for wish in task.spec.networks)
+        return request_of(replace(task, networks=networks), self._context.view)
+
+    def _reason(self, request: Request, node: Node, gone: Collection[str]) -> str:
+        staying = (t for t in self._context.view.tasks_of_node(node.id) if wanted(t) and t.id not in gone)
+        return reason_against(request, node, Usage.of(staying))

@@ -1,0 +1,281 @@
+"""Decides about volumes that move: when their services stop, when they are at home elsewhere, when it is given up.
+
+Keys: `("move", group)`; `("node", id)` of a node that takes tasks again. Volumes that tasks have in common move
+together, and change their home in one transaction: up to then their data are where they were, and from then on where
+they are to be. Each goes through
+
+    copying    while the services run; done by `manager.volumes.mover`
+    copied     nearly all is there; when all of the group are as far, the services are told to stop
+    stopping   until no container has any of them
+    finishing  the rest is copied, and both ends are compared; done by the same
+    finished   when all of the group are as far, they are at home there, and their services start
+
+What goes wrong before that costs a restart, never data: the move is given up, and the services go on where they were.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+
+from manager.orchestrator.tasks import blank_task
+from manager.scheduler.filters import node_reason, reason_against, request_of
+from manager.scheduler.usage import Usage, volumes_of
+from manager.scheduler.volume_affinity import roams
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import (
+    MovePhase,
+    Node,
+    NodeState,
+    Service,
+    Task,
+    TaskState,
+    Volume,
+    VolumeCopy,
+    VolumeMove,
+    volume_name,
+)
+from pyswarm.status.tasks import holds_resources, live
+
+AWAY = 60.0
+"""Seconds for which one of the two nodes may be away before a move is given up, unless services stand still for it."""
+
+
+class VolumeMoves:
+    """Carries moves from phase to phase."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        obj = change.obj
+        if isinstance(obj, Volume):
+            return (("move", obj.move.group),) if obj.move is not None else ()
+        if isinstance(obj, Node) and obj.spec.availability == "active":
+            return [*self.everything(view), ("node", obj.id)]
+        if isinstance(obj, Node) or (isinstance(obj, Task) and not holds_resources(obj)):
+            return self.everything(view)
+        return ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("move", group) for group in dict.fromkeys(v.move.group for v in view.volumes() if v.move)]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan = Plan()
+        for key in keys:
+            if key[0] == "node":
+                _forgive(view, key[1], plan)
+                continue
+            volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
+            if not volumes:
+                continue
+            if reason := _hopeless(view, volumes, plan, key, now):
+                for volume in volumes:
+                    plan.put(_given_up(view, volume, reason))
+            else:
+                _advance(view, volumes, plan, now)
+        return plan
+
+
+def _given_up(view: View, volume: Volume, reason: str) -> Volume:
+    home, trouble = view.get(Node, volume.node_id), reason if _final(view, volume) else ""
+    return replace(volume, move=None, trouble=trouble, stranded=home is not None and home.empties)
+
+
+def _forgive(view: View, node_id: str, plan: Plan) -> None:
+    """The next drain of the node tries to take along what the last one could not."""
+    for volume in view.volumes():
+        if volume.trouble and volume.node_id == node_id:
+            plan.put(replace(volume, trouble=""))
+
+
+def begun(volume: Volume, to: str, group: str, now: float) -> Volume:
+    """The volume on its way."""
+    return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="")
+
+
+def together(view: View, volume: Volume) -> Sequence[Volume]:
+    """The volume, and all at its home that tasks have in common with it, directly or by others."""
+    found, pending = {volume.spec.name: volume}, [volume.spec.name]
+    while pending:
+        for task in users(view, pending.pop(), volume.node_id):
+            for other in _at_home(view, task):
+                if other.spec.name not in found:
+                    found[other.spec.name] = other
+                    pending.append(other.spec.name)
+    return list(found.values())
+
+
+def taken_by(view: View, task: Task) -> Sequence[Volume]:
+    """The volumes that move when the task goes to another node."""
+    own = _at_home(view, task) if view.get(Node, task.node_id) is not None else ()
+    return together(view, own[0]) if own else ()
+
+
+def users(view: View, name: str, node_id: str) -> Sequence[Task]:
+    """Tasks of services with a place to go to that have, or may have, a volume in use on a node."""
+    return [
+        task
+        for task in view.tasks_of_node(node_id)
+        if task.slot and holds_resources(task) and name in volumes_of(task)
+    ]
+
+
+def _hopeless(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> str:
+    """Why the move is given up; "" while it goes on."""
+    for volume in volumes:
+        assert volume.move is not None, "it moves"
+        if volume.move.error:
+            return f"volume {volume.spec.name}: {volume.move.error}"
+        for id in (volume.move.to,) if volume.move.snapshot else (volume.node_id, volume.move.to):
+            node = view.get(Node, id)
+            if node is None:
+                return f"node {id} is gone"
+            if node.status.state == NodeState.READY:
+                continue
+            end = node.status.since + (0.0 if _held_up_by(view, volume, node) else AWAY)
+            if end <= now:
+                return f"node {node.description.hostname} does not answer"
+            plan.wake_at(key, end)
+    return ""
+
+
+def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
+    """Whether services that could go on at home stand still for the node that is away."""
+    move, home = volume.move, view.get(Node, volume.node_id)
+    assert move is not None, "it moves"
+    stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")
+    return stopped and home is not None and not node_reason((), home)
+
+
+def _final(view: View, volume: Volume) -> bool:
+    """Whether the same would fail again: a drained node's volumes may go to another one than that which is away."""
+    assert volume.move is not None, "it moves"
+    home = view.get(Node, volume.node_id)
+    drained = home is not None and home.spec.availability == "drain"
+    return bool(volume.move.error or volume.move.snapshot) or not drained or view.is_ready(volume.move.to)
+
+
+def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
+    phases = {volume.move.phase for volume in volumes if volume.move is not None}
+    if phases == {"copied"}:
+        _enter(plan, volumes, "stopping")
+    elif phases == {"stopping"} and not any(_in_use(view, v) for v in volumes):
+        _enter(plan, volumes, "finishing")
+    elif phases == {"finished"}:
+        for volume in volumes:
+            assert volume.move is not None, "it moves"
+            plan.put(_arrived(volume, volume.move, now))
+
+
+def _in_use(view: View, volume: Volume) -> bool:
+    """Whether a task may still write to the volume. A backup need not wait for a home that is lost."""
+    lost = not view.is_ready(volume.node_id)
+    restored = volume.move is not None and volume.move.snapshot
+    return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
+
+
+def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
+    """At home there. What the former home has is a copy, if the volume is to have any and came from there."""
+    copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
+    former = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
+    others = (
+        replace(copy, known="") for copy in volume.copies if copy.node_id not in (move.to, volume.node_id)
+    )
+    copies = (*former, *others)[: max(volume.spec.copies - 1, 0)]
+    backups = volume.backups
+    if move.snapshot:
+        backups = replace(backups, series=move.series or backups.series or volume.id, provisional_until=0.0)
+    return replace(volume, node_id=move.to, move=None, copies=copies, started_from=0.0, backups=backups)
+
+
+def _enter(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
+    for volume in volumes:
+        assert volume.move is not None, "it moves"
+        plan.put(replace(volume, move=replace(volume.move, phase=phase)))
+
+
+# ------------------------------------------------------------------------------------------------ drained nodes
+
+
+def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
+    """The tasks of a drained node that stay until their volumes have been copied to another one, which the plan begins.
+    Those of which no node can take both go at once, and wait."""
+    staying: set[str] = set()
+    begun_now: dict[str, bool] = {}
+    for task in tasks:
+        volumes = _at_home(view, task)
+        if not task.slot or not live(task) or not volumes:
+            continue
+        moving = [begun_now[v.id] if v.id in begun_now else _copying(v) for v in volumes]
+        if not any(moving) and volumes[0].id not in begun_now:
+            group = together(view, volumes[0])
+            held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
+            to = "" if held else _refuge(view, group, node)
+            for volume in group:
+                begun_now[volume.id] = bool(to)
+                if to:
+                    plan.put(begun(volume, to, volumes[0].id, now))
+            moving = [bool(to)]
+        if all(moving):
+            staying.add(task.id)
+    return staying
+
+
+def _at_home(view: View, task: Task) -> Sequence[Volume]:
+    """The task's volumes whose home is its node."""
+    found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
+    return [v for v, mount in found if v is not None and v.node_id == task.node_id and not roams(v, mount)]
+
+
+def _copying(volume: Volume) -> bool:
+    return volume.move is not None and volume.move.phase in ("copying", "copied")
+
+
+def _refuge(view: View, volumes: Sequence[Volume], home: Node) -> str:
+    """Where a drained node's volumes go: to a copy of theirs first, which needs the difference alone; "" when no node
+    can take them."""
+    able = [node.id for node in refuges(view, volumes, home)]
+    copies = {copy.node_id for volume in volumes for copy in volume.copies}
+    return next((id for id in able if id in copies), able[0] if able else "")
+
+
+def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
+    """The nodes that can take everybody who has one of the volumes, those with the fewest tasks first."""
+    nodes = sorted(
+        (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
+    )
+    present = _live_users(view, volumes)
+    following = [_successor(view, task) for task in present]
+    # An update that fits nowhere is going to be taken back.
+    fits = following != present and any(not _refusal(view, node, following) for node in nodes)
+    return (node for node in nodes if not _refusal(view, node, following if fits else present))
+
+
+def left_behind(view: View, volumes: Sequence[Volume], to: Node) -> str:
+    """Which service could not follow the volumes to a node, and why; "" when all can."""
+    return _refusal(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
+
+
+def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
+    return list({t.id: t for v in volumes for t in users(view, v.spec.name, v.node_id) if live(t)}.values())
+
+
+def _successor(view: View, task: Task) -> Task:
+    """What starts on the other node: a task of the service's present spec, which may ask for more."""
+    service = view.get(Service, task.service_id)
+    if service is None or task.spec_version == service.spec_version:
+        return task
+    new = blank_task(view, service, slot=task.slot, node_id="")
+    return replace(task, spec=new.spec, endpoint=new.endpoint)
+
+
+def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str:
+    usage = Usage.of(view.tasks_of_node(node.id))
+    for number, task in enumerate(tasks):
+        like = replace(task, node_id="")
+        request = request_of(like, view)
+        staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
+        request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
+        if reason := reason_against(request, node, usage):
+            return f"service {task.service_name} could not follow it ({reason})"
+        placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
+        usage.replace(f"{task.id}/{number}", placed)
+    return ""

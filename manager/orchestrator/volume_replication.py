@@ -1,0 +1,274 @@
+"""Copies of volumes on other nodes: which are due, and which one a service starts from when its volume's home is lost.
+
+Keys: `("failover", volume id)`. A volume with `failover` goes on, so long after its home was last heard of, on the node
+with the newest copy. Agents that hear of no manager stop such tasks before that (`node_agent.fence`), so that there are
+never two that write. What the former home has stays there: see `node_agent.volumes.moves`.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+
+from manager.orchestrator.config_gc import versions
+from manager.orchestrator.volume_migration import refuges, together, users
+from manager.scheduler.filters import node_reason
+from manager.scheduler.usage import volumes_of
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeBackups, VolumeCopy
+from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL
+from pyswarm.status.tasks import holds_resources
+
+RETRY_COPY = 60.0
+"""Seconds at most before a copy that came to nothing is tried again."""
+BEGINNING = 3.0
+"""Seconds between looks at whether a service has started that has a volume."""
+RETRY_BACKUP = 900.0
+"""Seconds at most after a backup that came to nothing."""
+PROVISIONAL = 48 * 3600.0
+"""Seconds that a user has to restore a new volume before its scheduled backups become the `latest`."""
+_NO_NODE = "missing: no other node can take its services"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Due:
+    """A copy that is to be made, or brought up to date."""
+
+    volume: Volume
+    node_id: str
+    known: str = ""
+    """The pass that the node has already."""
+
+
+@dataclass(slots=True)
+class Agenda:
+    """What one look at the volumes has found."""
+
+    copies: list[Due] = field(default_factory=list[Due])
+    misreported: list[Volume] = field(default_factory=list[Volume])
+    """Records that do not say `too_few`, as they should be."""
+    next_look: float = math.inf
+
+    def look_at(self, when: float) -> None:
+        self.next_look = min(self.next_look, when)
+
+
+class VolumeFailover:
+    """Lets services go on from copies."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        obj = change.obj
+        if isinstance(obj, Node):
+            before, after = change.of(Node)
+            same = (
+                before is not None
+                and after is not None
+                and before.status.state == after.status.state
+                and before.spec.availability == after.spec.availability
+            )
+            return () if same else self.everything(view)
+        if isinstance(obj, Volume):
+            return (("failover", obj.id),) if obj.spec.failover is not None else ()
+        return ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("failover", v.id) for v in view.volumes() if v.spec.failover is not None]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan = Plan()
+        settled: set[str] = set()
+        for key in keys:
+            volume = view.get(Volume, key[1])
+            if volume is None or volume.id in settled or not volume.node_id or volume.spec.failover is None:
+                continue
+            home = view.get(Node, volume.node_id)
+            if home is not None and home.status.state != NodeState.DOWN:
+                continue
+            if home is not None and home.status.since + volume.spec.failover > now:
+                plan.wake_at(key, home.status.since + volume.spec.failover)
+                continue
+            group = together(view, volume)
+            for each in _gone_on(view, group):
+                plan.put(each)
+                settled.add(each.id)
+        return plan
+
+
+def _gone_on(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
+    """The volumes at home on the node with the newest copies; none while no node that takes tasks has all."""
+    nodes = [
+        node
+        for node in view.nodes()
+        if not node_reason((), node) and all(copy_on(volume, node.id) for volume in volumes)
+    ]
+    if not nodes:
+        return ()
+    best = max(nodes, key=lambda node: (min(_age(v, node.id) for v in volumes), node.id))
+    return [started_from_copy(volume, best.id) for volume in volumes]
+
+
+def copy_on(volume: Volume, node_id: str) -> VolumeCopy | None:
+    return next((copy for copy in volume.copies if copy.node_id == node_id), None)
+
+
+def _age(volume: Volume, node_id: str) -> float:
+    copy = copy_on(volume, node_id)
+    return copy.at if copy is not None else 0.0
+
+
+def started_from_copy(volume: Volume, node_id: str) -> Volume:
+    """The volume with its home where it had a copy. The others are of another history now: the next pass to them is
+    a whole one."""
+    return replace(
+        volume,
+        node_id=node_id,
+        move=None,
+        trouble="",
+        started_from=_age(volume, node_id),
+        copies=tuple(replace(copy, known="") for copy in volume.copies if copy.node_id != node_id),
+    )
+
+
+def due(view: View, now: float) -> Agenda:
+    """What is to be done about the copies of all volumes."""
+    agenda = Agenda()
+    for volume in view.volumes():
+        if volume.spec.copies <= 1 or volume.move is not None:
+            continue
+        nodes = wanted_on(view, volume)
+        if (trouble := _trouble(volume, nodes)) != volume.copy_trouble:
+            agenda.misreported.append(replace(volume, copy_trouble=trouble))
+        if nodes is None or not view.is_ready(volume.node_id):
+            continue
+        if _beginning(view, volume):
+            agenda.look_at(now + BEGINNING)
+            continue
+        if len(nodes) < volume.spec.copies - 1:  # any task that ends may make room
+            agenda.look_at(now + pause(volume))
+        for node_id in nodes:
+            copy = copy_on(volume, node_id)
+            when = copy.at + (volume.spec.every or COPY_EVERY) if copy is not None else 0.0
+            if when <= now:
+                agenda.copies.append(Due(volume=volume, node_id=node_id, known=copy.known if copy else ""))
+            else:
+                agenda.look_at(when)
+    return agenda
+
+
+def _beginning(view: View, volume: Volume) -> bool:
+    """Whether whoever has the volume is only starting, and may be making its first files: no service could go on from a
+    copy of these."""
+    states = [task.status.state for task in users(view, volume.spec.name, volume.node_id)]
+    return bool(states) and TaskState.RUNNING not in states
+
+
+def pause(volume: Volume) -> float:
+    """Seconds after which a copy that came to nothing is tried again: the last one grows old meanwhile."""
+    return min(RETRY_COPY, volume.spec.every or COPY_EVERY)
+
+
+def backups_due(view: View, now: float) -> tuple[Sequence[Volume], float]:
+    """The volumes to be backed up now, and when the next one is due (infinity for never)."""
+    found: list[Volume] = []
+    soonest = math.inf
+    for volume in view.volumes():
+        backup, done = volume.spec.backup, volume.backups
+        if backup is None or not view.is_ready(volume.node_id) or volume.move is not None:
+            continue
+        every = min(backup.every, RETRY_BACKUP) if done.trouble else backup.every
+        when = done.tried + every if backup.every else math.inf
+        if backup.every and not done.tried and not done.asked and _beginning(view, volume):
+            soonest = min(soonest, now + BEGINNING)
+        elif done.asked > done.tried or when <= now:
+            found.append(volume)
+        else:
+            soonest = min(soonest, when)
+    return found, soonest
+
+
+def next_backup(volume: Volume, now: float) -> VolumeBackups:
+    """Return the volume's backup status for an attempt that starts now. A backup that a user asks for is never
+    provisional, nor is one of a volume that was already backed up before series existed."""
+    done = volume.backups
+    if not done.series:
+        done = replace(done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL)
+    if done.asked > done.tried:
+        done = replace(done, provisional_until=0.0)
+    return replace(done, tried=now, trouble="")
+
+
+def with_new_series(volume: Volume, series: str, now: float) -> Volume:
+    """Return the volume with a new backup series, because it no longer has the data of its previous backups."""
+    if volume.spec.backup is None:
+        return volume
+    return replace(
+        volume, backups=replace(volume.backups, series=series, provisional_until=now + PROVISIONAL)
+    )
+
+
+def wanted_on(view: View, volume: Volume) -> Sequence[str] | None:
+    """The nodes that are to have copies: where one is already, if it can go on from there, then others. None for a
+    volume that is to have none, or has no home."""
+    home = view.get(Node, volume.node_id)
+    if home is None or volume.spec.copies <= 1:
+        return None
+    able = [
+        node.id for node in refuges(view, together(view, volume), home) if not _in_use(view, volume, node)
+    ]
+    present = [copy.node_id for copy in volume.copies if copy.node_id in able]
+    return list(dict.fromkeys([*present, *able]))[: volume.spec.copies - 1]
+
+
+def _in_use(view: View, volume: Volume, node: Node) -> bool:
+    """Whether tasks there have a copy of their own, as those of global services do."""
+    return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
+
+
+def too_few(view: View, volume: Volume) -> str:
+    """Why a volume has fewer copies than it should, or old ones; "" when all is well."""
+    return _trouble(volume, wanted_on(view, volume))
+
+
+def _trouble(volume: Volume, nodes: Sequence[str] | None) -> str:
+    if nodes is None:
+        return ""
+    if missing := volume.spec.copies - 1 - len(nodes):
+        return f"{missing} of its copies {'is' if missing == 1 else 'are'} {_NO_NODE}"
+    return "" if _says_missing(volume) else volume.copy_trouble
+
+
+def _says_missing(volume: Volume) -> bool:
+    """The record has one field for why there are too few copies, and for why the last one came to nothing."""
+    return volume.copy_trouble.endswith(_NO_NODE)
+
+
+def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
+    """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
+    others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
+    lack = volume.copy_trouble if _says_missing(volume) else ""
+    return replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)], copy_trouble=lack)
+
+
+def backup_secret(view: View, volume: Volume) -> Secret | None:
+    """The secret of a volume's backups: by its name, or by its key in the volume's stack. Of that stack's own secrets
+    the newest version counts."""
+    backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
+    if backup is None:
+        return None
+    named = view.by_name(Secret, backup.secret)
+    if not stack or (named is not None and STACK_LABEL not in named.spec.labels):
+        return named
+    for name in (backup.secret, f"{stack}_{backup.secret}"):
+        if own := [
+            each for each in versions(view, Secret, name) if each.spec.labels.get(STACK_LABEL) == stack
+        ]:
+            return own[-1]
+    return named
+
+
+def meant_for_backups(secret: Secret, volume: Volume) -> bool:
+    """Whether it is the volume's `backup_secret`, or would be without others."""
+    backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
+    names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
+    return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})

@@ -1,0 +1,165 @@
+"""Where the data of named volumes are, and which tasks have to go there.
+
+A named volume is one thing in the cluster. Its home (`Volume.node_id`) is the node of the first task that may write to
+it, or of a reader that is the first of all to have it; from then on all tasks with the volume go there, and wait where
+they cannot. No home have
+
+- volumes of which the content is elsewhere: NFS, CIFS, a directory or device of the node, a tmpfs (`device` or `type`
+  among the driver's options);
+- volumes of which each node has its own: those that a global service writes to, those of a service whose tasks cannot
+  all be on one node, and those of which several nodes had copies in use before volumes had homes;
+- volumes that nobody writes to.
+
+`VolumeSpec.per_node` (`x-pyswarm` in a Compose file) decides instead of these rules. Tasks of global services are never
+bound: each node has its own copy for them, but for the home, where they see what the others do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from manager.state import View
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume, volume_name
+from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
+from pyswarm.status.tasks import live
+from pyswarm.validation.constraints import node_matches
+
+
+class Homes:
+    """What the view says of volumes, and what a plan has decided since."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        self._decided: dict[str, Volume] = {}
+
+    def record(self, name: str) -> Volume | None:
+        """The cluster's record of the volume."""
+        return self._decided.get(name) or self._view.by_name(Volume, name)
+
+    def of(self, task: Task) -> tuple[tuple[str, str], ...]:
+        """(name, node id) of each volume that the task has to go to; "" for one that is nowhere at the moment."""
+        found = ((name, self.record(name)) for name, _ in self._bound(task))
+        return tuple(
+            (name, "" if leaving(known) else known.node_id)
+            for name, known in found
+            if known is not None and known.node_id
+        )
+
+    def settle(self, task: Task) -> Sequence[Volume]:
+        """Records for the volumes that are at home where the task has been assigned, as nobody said so yet."""
+        made = [record for name, mount in self._bound(task) if (record := self.settled(task, name, mount))]
+        self._decided.update((record.spec.name, record) for record in made)
+        return made
+
+    def _bound(self, task: Task) -> Iterable[tuple[str, Mount]]:
+        """The mounts of volumes that have, or get, a home for this task."""
+        for mount in task.spec.container.mounts:
+            name = volume_name(task, mount)
+            if name and (task.slot_volumes or (task.slot and not roams(self.record(name), mount))):
+                yield name, mount
+
+    def settled(self, task: Task, name: str, mount: Mount) -> Volume | None:
+        """The volume's record with the task's node for its home; None when that stands there, or nobody writes."""
+        known = self.record(name)
+        if known is not None and known.node_id == task.node_id:
+            return None
+        record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
+        if task.slot_volumes or record.node_id:  # elsewhere: `volumes_move_after` lets it be left
+            return replace(record, node_id=task.node_id, anywhere=False)
+        if not writers(self._view, name):
+            return None
+        if spread_out(self._view, name, record):
+            return replace(record, scattered=True)
+        if not _writes(task.spec, name) and not self._comes_first(task, name):
+            return None
+        return replace(record, node_id=task.node_id, anywhere=False)
+
+    def _comes_first(self, task: Task, name: str) -> bool:
+        """Whether a task that only reads the volume may give it its home, which spares readers a move when the writer
+        comes: not if that would drive away others, or keep a writer out."""
+        view, node = self._view, self._view.get(Node, task.node_id)
+        wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
+        if node is None or not node_matches(wanted, node):
+            return False
+        others = (t for s in view.services_with_volume(name) for t in view.tasks_of_service(s.id))
+        return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
+
+    def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
+        """Like the volume that the service names, if there is a record of it, or else as the mount says."""
+        model = self.record(mount.source)
+        if model is None:
+            driver = mount.volume_driver or Driver(name="local")
+            spec = VolumeSpec(name=name, labels=mount.volume_labels, driver=driver)
+        else:
+            spec = replace(model.spec, name=name, driver=model.spec.driver or Driver(name="local"))
+        if task.slot_volumes:
+            return replace(spec, labels={**spec.labels, SLOT_OF_LABEL: mount.source}, per_node=None)
+        return spec
+
+
+def roams(volume: Volume | None, mount: Mount) -> bool:
+    """Whether tasks with the volume may be on any node, each with what is there."""
+    if volume is not None and volume.spec.per_node is not None:
+        return volume.spec.per_node
+    if ANONYMOUS in mount.volume_labels or (volume is not None and volume.scattered):
+        return True
+    driver = volume.spec.driver if volume is not None else mount.volume_driver
+    return driver is not None and bool(driver.options.get("device") or driver.options.get("type"))
+
+
+def leaving(volume: Volume) -> bool:
+    """Whether nobody may have the volume, since the last of it is being copied."""
+    return volume.move is not None and volume.move.phase in ("stopping", "finishing", "finished")
+
+
+def held_up(view: View, volume: str, node_id: str, reason: str) -> str:
+    """What a task says that cannot go where its volume is. `pyswarm.status.pending_reasons.way_out` reads it."""
+    record = view.by_name(Volume, volume)
+    if not node_id:
+        restored = record is not None and record.move is not None and record.move.snapshot
+        doing = "comes from its backup" if restored else "is on its way to another node"
+        return f"waiting for the volume {volume}, which {doing}"
+    copies = sorted(record.copies if record is not None else (), key=lambda copy: -copy.at)
+    there = f"; copy on {view.hostname(copies[0].node_id)}" if copies else ""
+    return f"waiting for node {view.hostname(node_id)}, which holds the volume {volume}: {reason}{there}"
+
+
+def writers(view: View, name: str) -> Sequence[Service]:
+    """Services that may write to the volume."""
+    return [s for s in view.services_with_volume(name) if not s.pending_delete and _writes(s.spec.task, name)]
+
+
+def _writes(spec: TaskSpec, name: str) -> bool:
+    return any(m.source == name and not m.read_only for m in spec.container.mounts)
+
+
+def spread_out(view: View, name: str, volume: Volume | None) -> bool:
+    """Whether each node gets its own, since the tasks of a service that writes to the volume cannot all be on one."""
+    said = volume is not None and volume.spec.per_node is not None
+    return not said and any(map(_spread, writers(view, name)))
+
+
+def _spread(service: Service) -> bool:
+    """Whether the service's tasks cannot all be on one node."""
+    mode, limit = service.spec.mode.kind, service.spec.task.placement.max_replicas
+    if mode != "replicated":
+        return mode == "global"
+    ports = (p for p in service.spec.endpoint.ports if p.publish_mode == "host" and p.published_port)
+    most = 1 if any(ports) else limit
+    return 0 < most < service.replicas
+
+
+def one_at_a_time(view: View, service: Service) -> str:
+    """The volume that the service's tasks may not have two at a time: a slot's own, and one that a service with a
+    single task writes to. "" when there is none; several tasks share a volume anyway."""
+    spec = service.spec
+    if spec.mode.kind != "replicated" or (service.replicas > 1 and not spec.volumes_per_slot):
+        return ""
+    for mount in spec.task.container.mounts:
+        if mount.type != "volume" or not mount.source:
+            continue
+        if spec.volumes_per_slot or not (mount.read_only or roams(view.by_name(Volume, mount.source), mount)):
+            return mount.source
+    return ""

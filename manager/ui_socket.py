@@ -1,0 +1,81 @@
+"""Where people open the page on a manager: as the cluster's settings say, from the moment that they do."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable
+
+from manager.socket_activation import serve
+from pyswarm.concurrency import beside
+from pyswarm.host.nodeconfig import NodeConfig, write_private
+from pyswarm.specs import ClusterSpec
+
+log = logging.getLogger(__name__)
+
+BACKLOG = 128
+AGAIN = 10.0
+"""Seconds until an address is tried again that another program has."""
+
+Settings = tuple[str, str, bytes]
+"""Address, certificate and sealed key."""
+
+
+class PageSocket:
+    """Listens, and has the page served by a process of its own while somebody looks."""
+
+    def __init__(self, config: NodeConfig, control: str, unseal: Callable[[bytes], bytes]) -> None:
+        """`control` is gRPC's name of this manager's control API."""
+        self._config = config
+        self._control = control
+        self._unseal = unseal
+        self._wanted: Settings = ("", "", b"")
+        self._changed = asyncio.Event()
+
+    def follow(self, spec: ClusterSpec) -> None:
+        """Take over the cluster's settings."""
+        wanted = (spec.ui_addr, spec.ui_cert, spec.ui_key)
+        if wanted != self._wanted:
+            self._wanted = wanted
+            self._changed.set()
+
+    async def run(self) -> None:
+        """Until cancelled."""
+        while True:
+            self._changed.clear()
+            async with beside(self._serve(self._wanted)):
+                await self._changed.wait()
+
+    async def _serve(self, wanted: Settings) -> None:
+        address, cert, key = wanted
+        if not address:
+            return
+        while True:
+            try:
+                self._keep_certificate(cert, key)
+                listening = _listen(address)
+                break
+            except OSError as error:
+                log.error("the page is not served at %s: %s", address, error)
+            await asyncio.sleep(AGAIN)
+        log.info("the page is served at https://%s", address)
+        with listening:
+            await serve("web.main", (self._config.state_dir, self._control), {"page": listening})
+
+    def _keep_certificate(self, cert: str, key: bytes) -> None:
+        """On the tmpfs, where the process that serves the page finds it."""
+        path = self._config.page_certificate
+        if cert:
+            write_private(path, self._unseal(key).rstrip() + b"\n" + cert.encode())
+        else:
+            path.unlink(missing_ok=True)
+
+
+def _listen(address: str) -> socket.socket:
+    host, _, port = address.rpartition(":")
+    host = host.strip("[]")
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    return socket.create_server(
+        (host, int(port)), family=family, backlog=BACKLOG, dualstack_ipv6=host == "::"
+    )

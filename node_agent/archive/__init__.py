@@ -1,0 +1,1 @@
+"""Copying files into and out of containers (`docker cp`, `docker export`)."""

@@ -1,0 +1,279 @@
+"""Files and processes of a container, from outside: a program of its own, whose root directory is the container's.
+
+Its arguments: `PLACE stat PATH | read PATH | write PATH [keep] [any-kind] [handed-over] | ps`.
+
+PLACE is JSON: the container's `root`, and `mounts` (source, target, whether it is read-only) that it is to have there.
+
+The container may be hostile, and its image empty. So the kernel resolves every path below the container's root, nothing
+is loaded from there (a library that was loaded late made CVE-2019-14271 of `docker cp`), and no program of the image is
+run. All is imported first, and little but the standard library. An error is one line of JSON on standard error.
+"""
+
+from __future__ import annotations
+
+import bz2
+import ctypes
+import encodings.idna
+import errno
+import gzip
+import json
+import lzma
+import os
+import posixpath
+import shutil
+import socket
+import stat
+import sys
+import tarfile
+import time
+import zlib
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext, suppress
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from node_agent.archive.streams import PIECE, Onward, handed_over
+
+PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
+"""What tarfile imports when it meets such an archive: too late, behind the container's root."""
+
+# Go's os.FileMode, as docker's clients read it: its bits for the kinds of file.
+_KINDS = (
+    (stat.S_IFDIR, 1 << 31),
+    (stat.S_IFLNK, 1 << 27),
+    (stat.S_IFIFO, 1 << 25),
+    (stat.S_IFSOCK, 1 << 24),
+    (stat.S_IFCHR, 1 << 26 | 1 << 21),
+    (stat.S_IFBLK, 1 << 26),
+)
+_FLAGS = ((stat.S_ISUID, 1 << 23), (stat.S_ISGID, 1 << 22), (stat.S_ISVTX, 1 << 20))
+
+
+_WIDE: Mapping[str, Any] = {"bufsize": PIECE, "copybufsize": PIECE}
+
+
+class Refused(Exception):
+    """What was asked for cannot be; `name` is the class of pyswarm.errors that says so."""
+
+    def __init__(self, name: str, text: str) -> None:
+        super().__init__(text)
+        self.name = name
+
+
+def refusal(error: Exception, path: str) -> Refused:
+    """What went wrong with a path, as it is told."""
+    if isinstance(error, Refused):
+        return error
+    if isinstance(error, FileNotFoundError):
+        return Refused("NotFound", f"Could not find the file {path} in the container")
+    if isinstance(error, OSError) and error.errno == errno.EROFS:
+        # Only writing meets it, so this is behind the container's root.
+        own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
+        return Refused("Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only")
+    return Refused("Invalid", f"{path}: {error}")
+
+
+# mount(2), open_tree(2), move_mount(2): the system calls' numbers are the same on every architecture.
+_OPEN_TREE, _MOVE_MOUNT = 428, 429
+_CLONE_NEWNS = 0x20000
+_PRIVATE = 1 << 18 | 1 << 14
+_READ_ONLY = 1 << 5 | 1 << 12 | 1
+_HERE = -100
+_COPY = 1 | 0x8000 | os.O_CLOEXEC
+_OF_DESCRIPTOR, _THROUGH_LINKS = 0x4, 0x10
+
+
+def enter(place: Mapping[str, Any]) -> None:
+    """Make the container's root this process's, with its mounts, and forget where modules are."""
+    mounts: Sequence[tuple[str, str, bool]] = place.get("mounts") or ()
+    libc = ctypes.CDLL(None, use_errno=True)
+    if mounts:
+        _checked(libc.unshare(_CLONE_NEWNS), "/")
+        _checked(libc.mount(None, b"/", None, ctypes.c_ulong(_PRIVATE), None), "/")
+    trees = [
+        _checked(libc.syscall(_OPEN_TREE, _HERE, os.fsencode(each[0]), _COPY), each[0]) for each in mounts
+    ]
+    os.chroot(place["root"])
+    os.chdir("/")
+    for tree, (_, target, read_only) in zip(trees, mounts, strict=True):
+        _make_room(target, directory=stat.S_ISDIR(os.fstat(tree).st_mode))
+        flags = _OF_DESCRIPTOR | _THROUGH_LINKS
+        _checked(libc.syscall(_MOVE_MOUNT, tree, b"", _HERE, os.fsencode(target), flags), target)
+        if read_only:
+            _checked(libc.mount(None, os.fsencode(target), None, ctypes.c_ulong(_READ_ONLY), None), target)
+    sys.path.clear()
+    # Names of users are looked up by libraries of the root directory.
+    tarfile.__dict__.update(pwd=None, grp=None)
+
+
+def _checked(result: int, path: str) -> int:
+    if result < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code), path)
+    return result
+
+
+def _make_room(target: str, *, directory: bool) -> None:
+    """Something to mount on, as the runtime would make it."""
+    if not os.path.lexists(target):
+        Path(target if directory else posixpath.dirname(target)).mkdir(parents=True, exist_ok=True)
+        if not directory:
+            Path(target).touch()
+
+
+def go_mode(mode: int) -> int:
+    """A mode of stat(2) as Go's os.FileMode."""
+    kind = next((bits for name, bits in _KINDS if stat.S_IFMT(mode) == name), 0)
+    return kind | mode & 0o777 | sum(bits for flag, bits in _FLAGS if mode & flag)
+
+
+def describe(path: str, opener: Callable[[str, int], int] = os.open) -> dict[str, Any]:
+    """docker's ContainerPathStat."""
+    descriptor = opener(path, os.O_PATH | os.O_NOFOLLOW)
+    try:
+        found = os.fstat(descriptor)
+        link = os.readlink("", dir_fd=descriptor) if stat.S_ISLNK(found.st_mode) else ""
+    finally:
+        os.close(descriptor)
+    if link:
+        link = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
+    return {
+        "name": base_name(path),
+        "size": found.st_size,
+        "mode": go_mode(found.st_mode),
+        "mtime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(found.st_mtime)),
+        "linkTarget": link,
+    }
+
+
+def absolute(path: str) -> str:
+    """A client's path counts from the container's root."""
+    return "/" + path.lstrip("/")
+
+
+def base_name(path: str) -> str:
+    """What the path's last part is called in an archive: `.` for the contents of a directory (`/etc/.`)."""
+    return posixpath.basename(path.rstrip("/")) or "/"
+
+
+def read(path: str, target: BinaryIO) -> None:
+    """Write an archive of the file or directory."""
+    os.lstat(path)
+    name = base_name(path)
+    with tarfile.open(fileobj=target, mode="w|", **_WIDE) as tar:
+        if name != "/":
+            tar.add(path, arcname=name)
+            return
+        for each in sorted(Path("/").iterdir()):
+            tar.add(each, arcname=each.name, recursive=each.name not in _KERNELS)
+
+
+_KERNELS = ("dev", "proc", "sys")
+"""What is in these directories is no file of the container."""
+
+
+def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
+    """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
+    if not stat.S_ISDIR(Path(path).stat().st_mode):
+        raise Refused("Invalid", "extraction point is not a directory")
+    stream = Onward(source)
+    with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
+        for member in tar:
+            if not keep:
+                member.uid = member.gid = 0
+            _make_way(member, path, any_kind)
+            _unpack(tar, member, path)
+
+
+def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
+    """Remove the file that the member replaces. tarfile would write into it: through a link into another file, and in
+    vain into a program that runs. A file that is mounted there stays, and is written into."""
+    old = Path(path, member.name.lstrip("/"))
+    linked = Path(path, member.linkname.lstrip("/"))
+    if member.islnk() and (old == linked or not linked.exists()):
+        return
+    if not os.path.lexists(old) or (member.isdir() and old.is_dir()):  # or a link to one, like /bin
+        return
+    if old == Path(path) or old.name == ".." or not old.parent.resolve().is_relative_to(Path(path).resolve()):
+        return
+    directory = old.is_dir() and not old.is_symlink()
+    if directory != member.isdir() and not any_kind:
+        was, comes = ("directory", "non-directory") if directory else ("non-directory", "directory")
+        raise Refused("Invalid", f'cannot overwrite {was} "{old}" with a {comes}')
+    if directory:
+        if any(os.path.ismount(place) for place, _, _ in os.walk(old)):
+            raise Refused("Invalid", f'cannot overwrite directory "{old}": something is mounted there')
+        shutil.rmtree(old)
+    with suppress(OSError):
+        old.unlink()
+
+
+def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
+    """Nothing outside of the directory, by the rules of tarfile's filter, which Python has since 3.11.4; but with the
+    modes that the archive has."""
+    if hasattr(tarfile, "tar_filter"):
+        tar.extract(member, path, numeric_owner=True, filter=_inside)
+        return
+    member.name = member.name.lstrip("/")
+    if not (Path(path) / member.name).resolve().is_relative_to(Path(path).resolve()):
+        raise tarfile.ExtractError(f"{member.name!r} would lie outside of {path}")
+    tar.extract(member, path, numeric_owner=True)
+
+
+def _inside(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
+    return tarfile.tar_filter(member, path).replace(mode=member.mode, deep=False)
+
+
+def processes() -> list[list[str]]:
+    """UID, PID, PPID, C, STIME, TTY, TIME and CMD of each process, as `ps -ef` has them."""
+    ticks = os.sysconf("SC_CLK_TCK")
+    booted = int(Path("/proc/stat").read_text().partition("btime ")[2].split()[0])
+    rows: list[list[str]] = []
+    for pid in sorted(int(each.name) for each in Path("/proc").iterdir() if each.name.isdecimal()):
+        try:
+            rows.append(_process(pid, ticks, booted))
+        except (OSError, ValueError, IndexError):
+            continue  # it has ended
+    return rows
+
+
+def _process(pid: int, ticks: int, booted: int) -> list[str]:
+    place = Path(f"/proc/{pid}")
+    name, _, rest = (place / "stat").read_text(errors="replace").rpartition(") ")
+    fields = rest.split()
+    words = (place / "cmdline").read_text(errors="replace").replace("\0", " ").strip()
+    used = (int(fields[11]) + int(fields[12])) // ticks
+    began = time.strftime("%H:%M", time.localtime(booted + int(fields[19]) / ticks))
+    spent = f"{used // 3600:02}:{used // 60 % 60:02}:{used % 60:02}"
+    return [
+        str(place.stat().st_uid),
+        str(pid),
+        fields[1],
+        "0",
+        began,
+        "?",
+        spent,
+        words or f"[{name.partition('(')[2]}]",
+    ]
+
+
+def main(arguments: Sequence[str]) -> int:
+    place, verb, path = json.loads(arguments[0]), arguments[1], absolute("".join(arguments[2:3]))
+    try:
+        enter(place)
+        if verb == "stat":
+            sys.stdout.write(json.dumps(describe(path)))
+        elif verb == "read":
+            read(path, sys.stdout.buffer)
+        elif verb == "write":
+            how = arguments[3:]
+            handed = "handed-over" in how
+            with handed_over(socket.socket(fileno=0)) if handed else nullcontext(sys.stdin.buffer) as source:
+                write(path, source, keep="keep" in how, any_kind="any-kind" in how)
+        else:
+            sys.stdout.write(json.dumps(processes()))
+        return 0
+    except (Refused, tarfile.TarError, OSError) as error:
+        refused = refusal(error, path)
+        sys.stderr.write(json.dumps({"name": refused.name, "text": str(refused)}))
+        return 1

@@ -1,0 +1,170 @@
+"""Copying out of containers and into them, and looking at their processes: `inside` does it, in its own process."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import socket
+import sys
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from node_agent.archive import archive_helper
+from node_agent.archive.container_rootfs import Place, Reach, Target
+from node_agent.storage.mounts import open_in_root
+from pyswarm.concurrency import ending, filled
+from pyswarm.errors import Conflict, Invalid, named
+
+CHUNK = 512 * 1024
+_PROGRAM = (
+    "import sys; sys.path.append(sys.argv[1]); "
+    "from node_agent.archive.archive_helper import main; sys.exit(main(sys.argv[2:]))"
+)
+_SOCKET = re.compile(r"[0-9a-f]{16}\.files")
+
+
+class Files:
+    """The files of the containers that are here."""
+
+    def __init__(self, reach: Reach, engine_socket: Path | None = None) -> None:
+        """`engine_socket`: see `Paths`."""
+        self._reach = reach
+        self._engine_socket = engine_socket
+
+    async def stat(self, asked: Target, path: str) -> Any:
+        """docker's ContainerPathStat of a path. Raises NotFound."""
+        async with self._reach.files(asked) as place:
+            if place.mounts:
+                return await _answer(_seen(place), "stat", path)
+            return await asyncio.to_thread(_described, place.root, archive_helper.absolute(path))
+
+    async def processes(self, asked: Target) -> Any:
+        """A row for each process: see `inside.processes`. Raises Conflict for a container that does not run."""
+        async with self._reach.files(asked) as place:
+            if not place.task:
+                raise Conflict("the container is not running")
+            return await _answer(_seen(place), "ps")
+
+    async def read(self, asked: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
+        """A tar archive of a file or directory, in pieces; `bare` without what is mounted in the container. Raises
+        NotFound, Invalid."""
+        async with (
+            self._reach.files(asked) as place,
+            _running(_bare(place) if bare else _seen(place), "read", path) as process,
+        ):
+            assert process.stdout is not None, "it has a pipe"
+            async for data in filled(process.stdout, CHUNK):
+                yield data
+            await _ended(process)
+
+    async def read_to(self, name: str, asked: Target, path: str, *, bare: bool = False) -> None:
+        """The same, written to a socket by the program itself."""
+        async with self._reach.files(asked) as place:
+            with self._connected(name) as connection:
+                reading = _running(_bare(place) if bare else _seen(place), "read", path, output=connection)
+                async with reading as process:
+                    connection.close()
+                    await _ended(process)
+
+    async def write_from(self, name: str, asked: Target, path: str, *, how: Sequence[str]) -> None:
+        """`write` what the program itself reads from a socket."""
+        words = ("write", path, *how, "handed-over")
+        async with self._reach.files(asked) as place:
+            with self._connected(name) as connection:
+                async with _running(_seen(place), *words, input=connection) as process:
+                    connection.close()
+                    await _ended(process)
+
+    def _connected(self, name: str) -> socket.socket:
+        """To a socket beside the engine's. Raises Invalid for what no Engine API has made there."""
+        if self._engine_socket is None or not _SOCKET.fullmatch(name):
+            raise Invalid(f"there is no socket {name!r} for files")
+        connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        try:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2 * CHUNK)
+            connection.connect(str(self._engine_socket.with_name(name)))
+        except OSError as error:
+            connection.close()
+            raise Invalid(f"the socket {name!r} for files cannot be reached: {error}") from None
+        return connection
+
+    async def write(
+        self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str]
+    ) -> None:
+        """Unpack a tar archive in a directory; `how`: see `inside`. Raises NotFound, Invalid."""
+        words = ("write", path, *how)
+        async with self._reach.files(asked) as place, _running(_seen(place), *words) as process:
+            assert process.stdin is not None, "it has a pipe"
+            try:
+                async for piece in pieces:
+                    process.stdin.write(piece)
+                    await process.stdin.drain()
+                process.stdin.close()
+            except ConnectionError:
+                pass  # it has given up, and says why
+            await _ended(process)
+
+
+def _described(root: Path, path: str) -> Any:
+    """Where nothing has to be mounted first, without the time that a process takes: each `docker cp` asks."""
+    try:
+        return archive_helper.describe(path, partial(open_in_root, root))
+    except OSError as error:
+        refused = archive_helper.refusal(error, path)
+        raise named(refused.name, str(refused)) from None
+
+
+def _seen(place: Place) -> dict[str, Any]:
+    """As the container's processes see it."""
+    mounts = [(each.source, each.target, "ro" in each.options) for each in place.mounts]
+    return {"root": str(place.root), "mounts": mounts}
+
+
+def _bare(place: Place) -> dict[str, Any]:
+    """Without what is mounted in it."""
+    return {"root": str(place.layered)}
+
+
+async def _answer(place: dict[str, Any], *words: str) -> Any:
+    async with _running(place, *words) as process:
+        assert process.stdout is not None, "it has a pipe"
+        output = await process.stdout.read()
+        await _ended(process)
+        return json.loads(output)
+
+
+@asynccontextmanager
+async def _running(
+    place: dict[str, Any],
+    *words: str,
+    input: int | socket.socket = asyncio.subprocess.PIPE,
+    output: int | socket.socket = asyncio.subprocess.PIPE,
+) -> AsyncGenerator[asyncio.subprocess.Process]:
+    packages = str(Path(archive_helper.__file__).resolve().parents[2])
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-I", "-S", "-c", _PROGRAM, packages, json.dumps(place), *words),
+        stdin=input if isinstance(input, int) else input.fileno(),
+        stdout=output if isinstance(output, int) else output.fileno(),
+        stderr=asyncio.subprocess.PIPE,
+    )
+    async with ending(process):
+        yield process
+
+
+async def _ended(process: asyncio.subprocess.Process) -> None:
+    """Raise what the program has found wrong."""
+    assert process.stderr is not None, "it has a pipe"
+    said = await process.stderr.read()
+    if await process.wait() == 0:
+        return
+    try:
+        error = json.loads(said)
+        raise named(error["name"], error["text"])
+    except ValueError:
+        raise Invalid(
+            f"the files of the container cannot be reached: {said.decode(errors='replace')[-300:]}"
+        ) from None

@@ -1,0 +1,88 @@
+"""The node commands about a node's own settings: those of `node.json` that may change while it is in its cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from node_agent.description import generic_resource
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.host import nodeconfig, supervisor
+from pyswarm.host.nodeconfig import NodeConfig
+
+LISTENERS = ("metrics_addr", "docker_addr")
+"""Of the manager."""
+LISTS = ("insecure_registries", "generic_resources")
+_PAUSE = 0.5
+"""Seconds from the answer to the restart."""
+
+
+def shown(config: NodeConfig) -> Mapping[str, Any]:
+    return {name: getattr(config, name) for name in (*LISTENERS, *LISTS, "engine_labels", "log_format")}
+
+
+class Settings:
+    """Of one node: `node.settings`."""
+
+    def __init__(self, config: NodeConfig, keep: Callable[..., None]) -> None:
+        """`keep` writes settings that have changed (`Agent`)."""
+        self._config = config
+        self._keep = keep
+
+    async def change(self, changes: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Take on new settings, all or none; returns what holds now. Whoever reads them begins anew: the containers do
+        not notice."""
+        config = nodeconfig.load(self._config.state)
+        new = {name: value for name, value in _checked(changes).items() if value != getattr(config, name)}
+        for name in LISTENERS:
+            if new.get(name):
+                _check_free(new[name])
+        if new:
+            self._keep(**new)
+            manager = any(name in (*LISTENERS, "log_format") for name in new)
+            agent = any(name not in LISTENERS for name in new)
+            asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)
+        return {**shown(config), **new}
+
+    def _restart(self, manager: bool, agent: bool) -> None:
+        """Whoever ends is started again by the supervisor, or by systemd."""
+        pids = [supervisor.holder(self._config.run / "manager.lock")] if manager else []
+        for pid in (*pids, *([os.getpid()] if agent else [])):
+            if pid:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGTERM)
+
+
+def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The changes in the types of the settings. Raises Invalid. Pure."""
+    found: dict[str, Any] = {}
+    for name, value in changes.items():
+        if name in LISTENERS and isinstance(value, str):
+            found[name] = value
+        elif name in LISTS and isinstance(value, list):
+            found[name] = tuple(map(str, value))
+        elif name == "engine_labels" and isinstance(value, dict):
+            found[name] = {str(key): str(each) for key, each in value.items()}
+        elif name == "log_format" and value in ("text", "json"):
+            found[name] = value
+        else:
+            raise Invalid(f"a node has no setting {name!r} that could become {value!r}")
+    for text in found.get("generic_resources", ()):
+        generic_resource(text)
+    return found
+
+
+def _check_free(address: str) -> None:
+    """Raise Invalid or Conflict unless this machine can listen there."""
+    host, _, port = address.rpartition(":")
+    try:
+        socket.create_server((host, int(port))).close()
+    except (ValueError, socket.gaierror):
+        raise Invalid(f"{address!r} is no address: write IP:PORT") from None
+    except OSError as error:
+        raise Conflict(f"this node cannot listen at {address}: {error.strerror}") from None

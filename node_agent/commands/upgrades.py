@@ -1,0 +1,114 @@
+"""The node commands about the program itself: which version this node has, and another one in its place."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from node_agent.self_update import installing, packing, standalone
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.host.nodeconfig import NodeConfig
+
+LARGEST = 1 << 30
+"""Bytes of one package; those of today have 20 to 50 MiB."""
+BEGINS_WITHIN = 30.0
+
+
+class Upgrades:
+    """Of one node. Everything about them lies in `program` below its state directory."""
+
+    def __init__(self, config: NodeConfig) -> None:
+        self._config = config
+        self._directory = config.state / "program"
+        self._incoming = self._directory / "incoming"
+        self._worker: subprocess.Popen[bytes] | None = None
+
+    def describe(self) -> Mapping[str, Any]:
+        """`node.program`."""
+        if self._worker is not None:
+            self._worker.poll()
+        return {**asdict(packing.installed()), "upgrade": asdict(installing.read(self._directory))}
+
+    async def take(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
+        """`node.take`: keep a package, if it is what was sent."""
+        if Path(name).name != name or not name.endswith((".deb", ".whl")):
+            raise Invalid(f"{name!r} is the name of no package: it ends in .deb or .whl")
+        self._incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
+        found, size = hashlib.sha256(), 0
+        target = self._incoming / name
+        with target.open("wb") as file:
+            async for piece in pieces:
+                size += len(piece)
+                if size > LARGEST:
+                    break
+                found.update(piece)
+                await asyncio.to_thread(file.write, piece)
+        if size > LARGEST or found.hexdigest() != digest:
+            target.unlink()
+            if size > LARGEST:
+                raise Invalid(f"{name} has more than {LARGEST >> 20} MiB")
+            raise Invalid(f"{name} has not arrived as it was sent: try again")
+
+    def check(self, names: Sequence[str]) -> None:
+        """`node.upgrade` with `dry`: raise Invalid unless the packages, which are here, could be installed."""
+        try:
+            installing.check(packing.fitting(self._packages(names), packing.installed()))
+        except (installing.Failure, packing.Unpackable) as error:
+            raise Invalid(f"{', '.join(names)} cannot be installed: {error}") from None
+
+    def begin(self, names: Sequence[str], patience: float) -> None:
+        """`node.upgrade`: returns when the work goes on without this agent, which it will end."""
+        if installing.read(self._directory).phase in ("installing", "trying") and self._works():
+            raise Conflict("this node is being upgraded already")
+        job = installing.Job(
+            state=self._config.state_dir,
+            run=self._config.run_dir,
+            packages=tuple(self._packages(names)),
+            patience=patience,
+        )
+        prepare(self._directory, job)
+        command = [sys.executable, "-I", str(self._directory / "program.pyz"), str(self._directory)]
+        if self._config.service_manager == "systemd":
+            command = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade", *command]
+        with (self._directory / "log").open("ab") as log:
+            self._worker = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, cwd="/"
+            )
+        end = time.monotonic() + BEGINS_WITHIN
+        while installing.read(self._directory).phase == "none" and time.monotonic() < end:
+            time.sleep(0.05)
+
+    def judge(self, *, good: bool, text: str) -> None:
+        """`node.judge`: whether the new version is to stay."""
+        if installing.read(self._directory).phase == "trying":
+            (self._directory / ("good" if good else "bad")).write_text(text)
+
+    def _works(self) -> bool:
+        """Whether somebody is at the present job."""
+        return bool(installing.holder(self._directory / "lock"))
+
+    def _packages(self, names: Sequence[str]) -> list[str]:
+        for name in names:
+            if not (self._incoming / name).is_file() or Path(name).name != name:
+                raise Invalid(f"this node has no package {name!r}: send it first")
+        if not names:
+            raise Invalid("name the packages to install")
+        return [str(self._incoming / name) for name in names]
+
+
+def prepare(directory: Path, job: installing.Job) -> None:
+    """Lay down a job and the program that performs it."""
+    for name in ("good", "bad", "progress.json"):
+        (directory / name).unlink(missing_ok=True)
+    shutil.rmtree(directory / "former", ignore_errors=True)
+    standalone.bundle(directory / "program.pyz")
+    (directory / "job.json").write_text(json.dumps(asdict(job)))

@@ -1,0 +1,1 @@
+"""The Docker socket that containers on this node can mount."""

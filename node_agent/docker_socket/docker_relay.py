@@ -1,0 +1,106 @@
+"""Docker's socket on a worker: takes the connections of its containers, and hands them on to the managers.
+
+It is there while the managers let this node have it. They look again at each connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import socket
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from pathlib import Path
+
+from pyswarm.concurrency import first_result
+from pyswarm.errors import PyswarmError
+from pyswarm.host.nodeconfig import SOCKET_GROUP
+from pyswarm.transport.local_socket import gid_of, lets_in, listen
+
+log = logging.getLogger(__name__)
+
+PIECE = 64 * 1024
+Dial = Callable[[AsyncIterator[bytes]], AsyncGenerator[bytes]]
+"""Sends bytes to the managers' socket, and gives what comes back."""
+
+
+class DockerRelay:
+    """The socket at `path`, in a directory of its own."""
+
+    def __init__(self, path: Path, dial: Dial) -> None:
+        self._path = path
+        self._dial = dial
+        self._offered = False
+        self._changed = asyncio.Event()
+
+    def offer(self, offered: bool) -> None:
+        """Whether this node is to have the socket."""
+        if offered != self._offered:
+            self._offered = offered
+            self._changed.set()
+
+    async def run(self) -> None:
+        """Serve, whenever it is offered."""
+        try:
+            while True:
+                self._changed.clear()
+                if self._offered:
+                    await self._serve_until_changed()
+                else:
+                    self._path.unlink(missing_ok=True)
+                    await self._changed.wait()
+        finally:
+            self._path.unlink(missing_ok=True)
+
+    async def _serve_until_changed(self) -> None:
+        self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        group = gid_of(SOCKET_GROUP)
+        with listen(self._path, group) as listening:
+            await first_result(self._take_all(listening, group), self._changed.wait())
+
+    async def _take_all(self, listening: socket.socket, group: int | None) -> None:
+        """Every connection; cancelled, it ends them all."""
+        loop = asyncio.get_running_loop()
+        async with asyncio.TaskGroup() as talks:
+            while True:
+                connection, _ = await loop.sock_accept(listening)
+                if lets_in(connection, group):
+                    reader, writer = await asyncio.open_unix_connection(sock=connection)
+                    talks.create_task(self._talk(reader, writer))
+                else:
+                    connection.close()
+
+    async def _talk(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """One connection. What keeps it from the managers is told as they would tell it."""
+        begun = False
+        try:
+            async with contextlib.aclosing(self._dial(_pieces(reader))) as answers:
+                async for data in answers:
+                    begun = True
+                    writer.write(data)
+                    await writer.drain()
+        except PyswarmError as error:
+            log.info("a container's connection to Docker's socket ended: %s", error)
+            if not begun:
+                writer.write(_refusal(str(error)))
+        except OSError:
+            pass  # the container has hung up
+        finally:
+            with contextlib.suppress(OSError):
+                writer.close()
+
+
+async def _pieces(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:
+    with contextlib.suppress(OSError):
+        while data := await reader.read(PIECE):
+            yield data
+
+
+def _refusal(text: str) -> bytes:
+    body = json.dumps({"message": text}).encode() + b"\n"
+    head = (
+        "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\n"
+        f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
+    )
+    return head.encode() + body

@@ -1,0 +1,82 @@
+"""Mounts of images for the tasks here: each is held by a working container of buildah's, which outlives this agent."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.images.library import Library
+from node_agent.interfaces import ImageConfig
+from node_agent.storage import mounts
+from pyswarm.concurrency import SingleFlight
+from pyswarm.errors import Invalid, PyswarmError
+
+_HOLDER = "pyswarm-"
+"""Prefix of the working containers that hold an image's mount and keep it from being removed."""
+
+
+class Holders:
+    def __init__(self, library: Library) -> None:
+        self._library = library
+        self._mounted: dict[str, Path] = {}
+        self._mounting = SingleFlight[str, Path]()
+        self.released: dict[str, float] = {}
+        """When tasks here last used an image, since this agent started."""
+
+    async def used(self) -> Collection[str]:
+        """Ids of the images that are mounted, or about to be."""
+        return {*(await self._holders()).values(), *self._mounting.keys}
+
+    async def end(self) -> None:
+        await self._mounting.end()
+
+    async def mount(self, image: ImageConfig) -> Path:
+        """See ImagePort. The mount belongs to a working container of buildah's, which outlives this agent
+        and keeps the image from being removed."""
+        known = self._mounted.get(image.id)
+        if known is not None and mounts.is_mount(known):
+            return known
+        return await self._mounting.do(image.id, lambda: self._mount(image.id))
+
+    async def _mount(self, image_id: str) -> Path:
+        name = _HOLDER + image_id[:40]
+        try:
+            path = await self._hold_and_mount(name, image_id)
+        except Invalid:
+            with suppress(PyswarmError):
+                await self._library.buildah.run("rm", name)
+            path = await self._hold_and_mount(name, image_id)
+        mounts.mount("", path, "", mounts.MS_REMOUNT | mounts.MS_BIND | mounts.MS_RDONLY)
+        self._mounted[image_id] = path
+        return path
+
+    async def _hold_and_mount(self, name: str, image_id: str) -> Path:
+        try:
+            await self._library.buildah.run("from", "--pull=never", "--name", name, image_id)
+        except Invalid as error:
+            if "already in use" not in str(error):
+                raise
+        return Path((await self._library.buildah.run("mount", name)).strip())
+
+    async def release(self, in_use: Sequence[str]) -> None:
+        """See ImagePort."""
+        keep = set(in_use) | set(self._mounting.keys)
+        gone = [name for name, image_id in sorted((await self._holders()).items()) if image_id not in keep]
+        for image_id in sorted(set(self._mounted) - keep):
+            del self._mounted[image_id]
+            self.released[image_id] = self._library.clock.now()
+        if gone:
+            await self._library.buildah.run("rm", *gone)
+
+    async def _holders(self) -> Mapping[str, str]:
+        """Working containers of ours: name to image id."""
+        if self._library.store.stamp() is None:
+            return {}
+        found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []
+        return {
+            str(entry["containername"]): str(entry["imageid"])
+            for entry in found
+            if str(entry["containername"]).startswith(_HOLDER)
+        }

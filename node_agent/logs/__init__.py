@@ -1,0 +1,1 @@
+"""Container logs on this node: reading, rotation and forwarding to log servers."""

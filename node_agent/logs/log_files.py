@@ -1,0 +1,497 @@
+"""Container logs: the files that conmon writes, read, followed and rotated.
+
+The form is Kubernetes' CRI one: `time stream tag text`, with tag `P` for a piece of a longer line and `F` for
+the piece that ends it. conmon appends to `log`; rotated files are `log.1` (the youngest), `log.2` ... The
+agent is no part of the path that a line takes, so nothing is lost while it is away.
+
+Rotation renames the file and then tells conmon, through the FIFO `ctl` in its bundle, to open a new one;
+conmon goes on writing into the renamed file until it does. A reader knows that a file is complete when a
+file of another inode has the name `log`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Literal, cast
+
+from node_agent.interfaces import LogLine, Paths, Wanted
+from node_agent.logs import inotify
+from pyswarm.clock import Clock, SystemClock
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.logs.batches import Moments, texts
+from pyswarm.specs import Driver
+
+DEFAULT_MAX_SIZE = 20 << 20
+DEFAULT_MAX_FILES = 5
+"""The limits of Docker's `local` log driver: without limits, logs fill disks."""
+_CHUNK = 1 << 18
+_PIECE = 1 << 12
+_HEAD = 64
+"""Bytes of a line that hold its time and stream."""
+_TICK = 2.0
+"""Seconds after which a follower looks by itself, in case an event got lost."""
+
+Stream = Literal["stdout", "stderr"]
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """How large a task's logs may grow: bytes of one file (0 is without limit), and how many files."""
+
+    max_size: int = DEFAULT_MAX_SIZE
+    max_files: int = DEFAULT_MAX_FILES
+
+
+def limits(driver: Driver | None) -> Limits:
+    """The options `max-size` and `max-file` of a log driver, as `docker run --log-opt` takes them."""
+    options = driver.options if driver is not None else {}
+    size, files = options.get("max-size", ""), options.get("max-file", "")
+    if files and (not files.isdecimal() or int(files) < 1):
+        raise Invalid(f"logging.options.max-file: {files!r} has to be a number from 1")
+    return Limits(
+        _size(size) if size else DEFAULT_MAX_SIZE,
+        int(files) if files else DEFAULT_MAX_FILES,
+    )
+
+
+_SIZE = re.compile(r"(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?", re.IGNORECASE)
+
+
+def _size(text: str) -> int:
+    if text.strip() == "-1":
+        return 0
+    found = _SIZE.fullmatch(text.strip())
+    if found is None:
+        raise Invalid(f"logging.options.max-size: {text!r} is no size: write it as 500k, 10m or 1g")
+    return int(float(found[1]) * 1024 ** " kmgt".index(found[2].lower() or " "))
+
+
+# ---------------------------------------------------------------------------------------------- lines
+
+
+@dataclass(slots=True)
+class Parser:
+    """Turns conmon's lines into LogLines."""
+
+    task_id: str
+    _moments: Moments = field(default_factory=Moments)
+
+    def parse(self, line: bytes) -> LogLine | None:
+        """A line without its newline; None for one that is torn or foreign."""
+        for moment, stream, data in texts(line):
+            nanos = self._moments.nanos(moment)
+            if nanos is not None:
+                return LogLine(task_id=self.task_id, nanos=nanos, stream=cast("Stream", stream), data=data)
+        return None
+
+
+def lines_backward(descriptor: int, size: int) -> Iterator[tuple[int, bytes]]:
+    """(offset, line without newline) of the complete lines in a file's first `size` bytes, the last first."""
+    position, head, complete = size, b"", False
+    while position > 0:
+        step = min(_CHUNK, position)
+        position -= step
+        block = os.pread(descriptor, step, position) + head
+        head, *lines = block.split(b"\n")
+        offset = position + len(block)
+        for line in reversed(lines):
+            offset -= len(line)
+            if complete:
+                yield offset, line
+            complete = True  # what follows the last newline is no line yet
+            offset -= 1
+    if complete:
+        yield 0, head
+
+
+def end_at(descriptor: int, nanos: int) -> int:
+    """Offset of a file's first line that is younger than `nanos`; the file's size when there is none. Reads a few
+    lines of it, however large it is."""
+    parser = Parser("")
+    low, high = 0, os.fstat(descriptor).st_size
+    end = high
+    while low < high:
+        middle = (low + high) // 2
+        start = middle if middle == low else _after_newline(descriptor, middle - 1, high)
+        if start >= high:
+            high = middle
+            continue
+        line = parser.parse(_line(descriptor, start, end))
+        if line is not None and line.nanos > nanos:
+            high, end = middle, start
+        else:
+            low = _after_newline(descriptor, start, end)
+    return end
+
+
+def _after_newline(descriptor: int, offset: int, end: int) -> int:
+    """Where the next line begins; `end` when it is not before that."""
+    while offset < end:
+        block = os.pread(descriptor, min(_PIECE, end - offset), offset)
+        found = block.find(b"\n")
+        if found >= 0 or not block:
+            return min(offset + found + 1, end) if block else end
+        offset += len(block)
+    return end
+
+
+def _line(descriptor: int, start: int, end: int) -> bytes:
+    """The beginning of a line, enough to know its time."""
+    return os.pread(descriptor, min(_HEAD, end - start), start).partition(b"\n")[0]
+
+
+def tail_start(
+    files: Sequence[int], count: int, streams: frozenset[bytes], until: int = 0
+) -> tuple[int, int]:
+    """Where the last `count` lines of these streams begin, of those up to `until` (in nanoseconds; 0: of all): (index
+    into `files`, offset). The pieces of a long line count once; a stream's last piece counts as a line even if nothing
+    has ended it yet."""
+    last = len(files) - 1
+    seen: set[bytes] = set()
+    for index in range(last, -1, -1):
+        size = end_at(files[index], until) if until else os.fstat(files[index]).st_size
+        for offset, line in lines_backward(files[index], size):
+            fields = line.split(b" ", 3)
+            if len(fields) != 4 or fields[1] not in streams:
+                continue
+            if fields[2].startswith(b"P") and fields[1] in seen:
+                continue
+            if count == 0:
+                return index, offset + len(line) + 1
+            seen.add(fields[1])
+            count -= 1
+    return 0, 0
+
+
+# ---------------------------------------------------------------------------------------------- reading
+
+
+@dataclass(slots=True)
+class _Files:
+    """The open files of one log, oldest first, and how far the current one was read."""
+
+    path: Path
+    descriptors: list[int] = field(default_factory=list[int])
+    offset: int = 0
+    carry: bytes = b""
+
+    def open(self) -> None:
+        """Open what there is, youngest first: so a rotation in between shows a file twice, but hides none."""
+        found: dict[tuple[int, int], int] = {}
+        number = 0
+        while True:
+            descriptor = _open(self.path if not number else _numbered(self.path, number))
+            if descriptor is None and number:
+                break
+            if descriptor is not None:
+                status = os.fstat(descriptor)
+                if (status.st_dev, status.st_ino) in found:
+                    os.close(descriptor)
+                else:
+                    found[status.st_dev, status.st_ino] = descriptor
+            number += 1
+        self.descriptors = list(reversed(found.values()))
+
+    def close(self) -> None:
+        for descriptor in self.descriptors:
+            os.close(descriptor)
+        self.descriptors.clear()
+
+    def start(self, index: int, offset: int) -> None:
+        """Go on from there, and let go of the older files."""
+        for descriptor in self.descriptors[:index]:
+            os.close(descriptor)
+        del self.descriptors[:index]
+        self.offset, self.carry = offset, b""
+
+    def read(self) -> list[bytes] | None:
+        """The next complete lines of the current file; None at its end."""
+        if not self.descriptors:
+            return None
+        block = os.pread(self.descriptors[0], _CHUNK, self.offset)
+        if not block:
+            return None
+        self.offset += len(block)
+        lines = (self.carry + block).split(b"\n")
+        self.carry = lines.pop()
+        return lines
+
+    def written(self) -> float:
+        """When the youngest file was last written; 0 where there is none."""
+        return os.fstat(self.descriptors[-1]).st_mtime if self.descriptors else 0.0
+
+    def superseded(self) -> bool:
+        """Whether the current file is no longer written, because a younger one is there."""
+        if len(self.descriptors) > 1:
+            return True
+        try:
+            youngest = self.path.stat()
+        except FileNotFoundError:
+            return False
+        return not self.descriptors or not os.path.samestat(youngest, os.fstat(self.descriptors[0]))
+
+    def advance(self) -> None:
+        """Go on to the next younger file, of those that are open already or that came since."""
+        if len(self.descriptors) < 2:
+            newer = _Files(self.path)
+            newer.open()
+            newer.start(self._position_in(newer) + 1, 0)
+            none_before = not self.descriptors
+            self.descriptors += newer.descriptors
+            if none_before or len(self.descriptors) < 2:
+                return
+        self.start(1, 0)
+
+    def _position_in(self, others: _Files) -> int:
+        """Where the current file is among the others; -1 when it is not (rotated away, or none)."""
+        if self.descriptors:
+            own = os.fstat(self.descriptors[0])
+            for index, descriptor in enumerate(others.descriptors):
+                if os.path.samestat(own, os.fstat(descriptor)):
+                    return index
+        return -1
+
+
+class Logs:
+    """The agent's `LogPort` over one state directory, and the rotation of its files."""
+
+    def __init__(self, paths: Paths, *, clock: Clock | None = None) -> None:
+        self._paths = paths
+        self._clock = clock or SystemClock()
+        self._inotify: inotify.Inotify | None = None
+
+    async def read(self, task_id: str, wanted: Wanted) -> AsyncIterator[LogLine]:
+        """See LogPort."""
+        parser = Parser(task_id)
+        async for lines in self.batches(task_id, wanted):
+            for text in lines:
+                line = parser.parse(text)
+                if line is not None:
+                    yield line
+
+    async def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
+        """See LogPort. Following ends when the container has ended and its last line is read."""
+        files = _Files(self._paths.log(task_id))
+        try:
+            files.open()
+            await asyncio.to_thread(_position, files, wanted)
+            source = self._followed(task_id, files, wanted.until) if wanted.follow else _stored(files)
+            chosen = _Chosen(wanted, files.written())
+            async for lines in source:
+                found = chosen.of(lines)
+                if found:
+                    yield found
+                if chosen.over:
+                    return
+        finally:
+            files.close()
+
+    async def _followed(self, task_id: str, files: _Files, until: float) -> AsyncIterator[list[bytes]]:
+        changed = asyncio.Event()
+
+        def wake(name: str) -> None:
+            if not name or name == task_id or name.startswith("log"):
+                changed.set()
+
+        subscriptions: list[inotify.Subscription] = []
+        try:
+            while True:
+                if not subscriptions:
+                    subscriptions = self._subscribe(task_id, wake)
+                changed.clear()
+                ended = self._ended(task_id)
+                while (lines := _next(files)) is not None:
+                    yield lines
+                    await asyncio.sleep(0)
+                if ended or (until and self._clock.now() > until):
+                    return
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_TICK):
+                        await changed.wait()
+        finally:
+            self._unsubscribe(subscriptions)
+
+    def _subscribe(self, task_id: str, wake: inotify.Changed) -> list[inotify.Subscription]:
+        """Watch the log's directory and the exit files; nothing while the directory is not there yet, or the machine
+        has no more inotify instances: then somebody looks from time to time."""
+        try:
+            if self._inotify is None:
+                self._inotify = inotify.Inotify()
+            mask = inotify.MODIFY | inotify.MOVED_TO | inotify.CREATE
+            subscriptions = [self._inotify.add(self._paths.task_state(task_id), mask, wake)]
+        except (FileNotFoundError, Unavailable):
+            return []
+        with suppress(FileNotFoundError, Unavailable):
+            subscriptions.append(self._inotify.add(self._paths.run / "exits", inotify.MOVED_TO, wake))
+        return subscriptions
+
+    def _unsubscribe(self, subscriptions: Sequence[inotify.Subscription]) -> None:
+        if self._inotify is not None:
+            for subscription in subscriptions:
+                self._inotify.remove(subscription)
+            if self._inotify.idle:
+                self._inotify.close()
+                self._inotify = None
+
+    def _ended(self, task_id: str) -> bool:
+        """Whether no more lines will come: the exit code is written (after the last line), or the container is
+        gone, or its monitor is; a restart is no end."""
+        if self._paths.restarting(task_id).exists():
+            return False
+        if (self._paths.run / "exits" / task_id).exists():
+            return True
+        bundle = self._paths.task_run(task_id) / "bundle"
+        if not bundle.exists():
+            return self._paths.log(task_id).exists() or not self._paths.task_run(task_id).exists()
+        with suppress(OSError):
+            pid = (bundle / "conmon.pid").read_text().strip()
+            return not _names(pid, task_id)
+        return False
+
+    # ------------------------------------------------------------------------------------ rotation
+
+    def rotate(self, task_id: str, limit: Limits) -> bool:
+        """Rotate a running container's log if it has outgrown the limit; whether that was done. Costs one
+        stat(2) if not. Repairs a rotation that was interrupted."""
+        path = self._paths.log(task_id)
+        control = self._paths.task_run(task_id) / "bundle" / "ctl"
+        try:
+            if not limit.max_size or path.stat().st_size < limit.max_size:
+                return False
+        except FileNotFoundError:
+            if _numbered(path, 1).exists():
+                _reopen(control)
+            return False
+        if not self._ended(task_id):
+            _shift(path, limit.max_files)
+            return _reopen(control)
+        return False
+
+
+class _Chosen:
+    """Finds the lines that are wanted among those of the files."""
+
+    def __init__(self, wanted: Wanted, written: float) -> None:
+        """`written` is when the log was last written. Lines that are younger are of a clock that was set back since:
+        what is wanted may follow them."""
+        self._in_order = written > wanted.until
+        self._streams = wanted.streams
+        self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
+        self._parser = Parser("")
+        self.over = False
+        """Whether all that follows is younger."""
+
+    def of(self, lines: Sequence[bytes]) -> Sequence[bytes]:
+        if len(self._streams) == 2 and not self._first and not self._last:
+            return lines
+        found: list[bytes] = []
+        for text in lines:
+            line = self._parser.parse(text)
+            if line is None or line.stream not in self._streams or line.nanos < self._first:
+                continue
+            if self._last and line.nanos > self._last:
+                if not self._in_order:
+                    continue
+                self.over = True
+                break
+            found.append(text)
+        return found
+
+
+def _position(files: _Files, wanted: Wanted) -> None:
+    """Set the files to the first line that can be of interest."""
+    if not files.descriptors:
+        return
+    if wanted.tail >= 0:
+        names = frozenset(name.encode() for name in wanted.streams)
+        end = round(wanted.until * 1e9) if wanted.tail_until else 0
+        index, offset = tail_start(files.descriptors, wanted.tail, names, end)
+        files.start(index, offset)
+    elif wanted.since:
+        last = len(files.descriptors) - 1
+        index = next(
+            (
+                i
+                for i, descriptor in enumerate(files.descriptors)
+                if os.fstat(descriptor).st_mtime >= wanted.since
+            ),
+            last,
+        )
+        files.start(index, 0)
+
+
+async def _stored(files: _Files) -> AsyncIterator[list[bytes]]:
+    """What is there now, to the end of the youngest file."""
+    while files.descriptors:
+        lines = await asyncio.to_thread(files.read)
+        if lines is not None:
+            yield lines
+        elif len(files.descriptors) > 1:
+            files.start(1, 0)
+        else:
+            return
+
+
+def _next(files: _Files) -> list[bytes] | None:
+    """The next lines of a log that is being written; None when there are none yet."""
+    while True:
+        lines = files.read()
+        if lines is not None or not files.superseded():
+            return lines
+        # What was written between that read and the rename belongs to the old file.
+        lines = files.read()
+        if lines is not None:
+            return lines
+        files.advance()
+
+
+def _numbered(path: Path, number: int) -> Path:
+    return path.with_name(f"{path.name}.{number}")
+
+
+def _open(path: Path) -> int | None:
+    try:
+        return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    except FileNotFoundError:
+        return None
+
+
+def _shift(path: Path, most: int) -> None:
+    """Rename `log` to `log.1` and so on; those beyond `most` files, the current one counted, go."""
+    number = 1
+    while _numbered(path, number).exists():
+        number += 1
+    for older in range(number - 1, 0, -1):
+        if older + 1 >= max(most, 2):
+            _numbered(path, older).unlink()
+        else:
+            _numbered(path, older).rename(_numbered(path, older + 1))
+    path.rename(_numbered(path, 1))
+
+
+def _reopen(control: Path) -> bool:
+    """Tell conmon to open its log anew; False when it does not listen (any more)."""
+    try:
+        descriptor = os.open(control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    except OSError:
+        return False
+    try:
+        os.write(descriptor, b"2 0 0\n")
+    except OSError:
+        return False
+    finally:
+        os.close(descriptor)
+    return True
+
+
+def _names(pid: str, task_id: str) -> bool:
+    """Whether the process with this pid lives and is the monitor of the task."""
+    with suppress(OSError):
+        return task_id.encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
+    return False

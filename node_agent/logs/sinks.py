@@ -1,0 +1,246 @@
+"""Where log lines are sent on to: syslog, journald, Graylog (GELF) and fluentd, each in its own form.
+
+What a message looks like is pure; a `Sink` holds the connection. All block, and belong in a worker thread.
+"""
+
+from __future__ import annotations
+
+import gzip
+import json
+import os
+import socket
+import ssl
+import struct
+import zlib
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from urllib.parse import urlsplit
+
+from node_agent.interfaces import LogLine
+from pyswarm.validation.log_drivers import facility_number
+
+JOURNAL = "/run/systemd/journal/socket"
+LOCAL_SYSLOG = "/dev/log"
+PATIENCE = 5.0
+"""Seconds that a server has to take a connection or a message."""
+_CHUNK = 1420
+_MOST_CHUNKS = 128
+_LEVELS = {"stdout": 6, "stderr": 3}
+"""Severities: informational and error."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Origin:
+    """Whose lines they are."""
+
+    task_id: str
+    name: str
+    host: str
+    image: str
+    tag: str
+    extra: Mapping[str, str]
+    """Labels and variables that the options `labels` and `env` name."""
+
+
+class Sink:
+    """An open way to a log server: messages through one socket, each made from its line."""
+
+    def __init__(self, connection: socket.socket, messages: Callable[[LogLine], Sequence[bytes]]) -> None:
+        self._connection = connection
+        self._messages = messages
+
+    def send(self, line: LogLine) -> None:
+        """Send one line on. Raises OSError when the server does not take it."""
+        for message in self._messages(line):
+            self._connection.sendall(message)
+
+    def close(self) -> None:
+        self._connection.close()
+
+
+def open_sink(driver: str, options: Mapping[str, str], origin: Origin) -> Sink:
+    """Raises OSError when the server cannot be reached."""
+    return {"syslog": _syslog, "journald": _journald, "gelf": _gelf, "fluentd": _fluentd}[driver](
+        options, origin
+    )
+
+
+def _connected(address: str, port: int) -> socket.socket:
+    """A socket to `udp://host:port`, `tcp://host:port`, `unix:///path` or `unixgram:///path`."""
+    where = urlsplit(address)
+    if where.scheme in ("unix", "unixgram"):
+        kinds = (
+            (socket.SOCK_DGRAM, socket.SOCK_STREAM) if where.scheme == "unixgram" else (socket.SOCK_STREAM,)
+        )
+        return _unix(where.path, kinds)
+    host, number = where.hostname or "localhost", where.port or port
+    if where.scheme != "udp":
+        return socket.create_connection((host, number), PATIENCE)
+    family, kind, protocol, _, target = socket.getaddrinfo(host, number, type=socket.SOCK_DGRAM)[0]
+    connection = socket.socket(family, kind, protocol)
+    connection.connect(target)
+    return connection
+
+
+def _unix(path: str, kinds: Sequence[socket.SocketKind]) -> socket.socket:
+    for kind in kinds:
+        connection = socket.socket(socket.AF_UNIX, kind)
+        connection.settimeout(PATIENCE)
+        try:
+            connection.connect(path)
+        except OSError:
+            connection.close()
+            if kind is kinds[-1]:
+                raise
+        else:
+            return connection
+    raise AssertionError("there is a kind to try")
+
+
+def _text(line: LogLine) -> str:
+    return line.data.decode(errors="replace").rstrip("\r\n")
+
+
+# ---------------------------------------------------------------------------------------------- syslog
+
+
+def _syslog(options: Mapping[str, str], origin: Origin) -> Sink:
+    address = options.get("syslog-address", "")
+    connection = _connected(address.replace("tcp+tls", "tcp") or f"unixgram://{LOCAL_SYSLOG}", 514)
+    if address.startswith("tcp+tls:"):
+        connection = _tls(options).wrap_socket(connection, server_hostname=urlsplit(address).hostname)
+    ends = b"\n" if connection.type == socket.SOCK_STREAM else b""
+    form, facility = (
+        options.get("syslog-format", ""),
+        facility_number(options.get("syslog-facility", "daemon")) or 0,
+    )
+    return Sink(connection, lambda line: [syslog_message(line, origin, facility, form).encode() + ends])
+
+
+def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
+    context = ssl.create_default_context(cafile=options.get("syslog-tls-ca-cert") or None)
+    if options.get("syslog-tls-cert"):
+        context.load_cert_chain(options["syslog-tls-cert"], options.get("syslog-tls-key") or None)
+    if options.get("syslog-tls-skip-verify"):
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context
+
+
+def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> str:
+    """RFC 3164, or RFC 5424 with seconds or microseconds."""
+    priority = f"<{facility * 8 + _LEVELS[line.stream]}>"
+    moment = datetime.fromtimestamp(line.nanos / 1e9, UTC)
+    process = os.getpid()
+    if form.startswith("rfc5424"):
+        stamp = moment.isoformat(timespec="microseconds" if form.endswith("micro") else "seconds")
+        return f"{priority}1 {stamp} {origin.host} {origin.tag} {process} {origin.tag} - {_text(line)}"
+    stamp = f"{moment:%b} {moment.day:>2} {moment:%H:%M:%S}"
+    return f"{priority}{stamp} {origin.host} {origin.tag}[{process}]: {_text(line)}"
+
+
+# ---------------------------------------------------------------------------------------------- journald
+
+
+def _journald(options: Mapping[str, str], origin: Origin) -> Sink:
+    del options
+    return Sink(_unix(JOURNAL, (socket.SOCK_DGRAM,)), lambda line: [journal_message(line, origin)])
+
+
+def journal_message(line: LogLine, origin: Origin) -> bytes:
+    """Journald's own protocol: a field a line; one that holds a newline by its length."""
+    fields = {
+        "MESSAGE": _text(line),
+        "PRIORITY": str(_LEVELS[line.stream]),
+        "SYSLOG_IDENTIFIER": origin.tag,
+        "CONTAINER_ID": origin.task_id[:12],
+        "CONTAINER_ID_FULL": origin.task_id,
+        "CONTAINER_NAME": origin.name,
+        "CONTAINER_TAG": origin.tag,
+        "IMAGE_NAME": origin.image,
+        **{_field_name(key): value for key, value in origin.extra.items()},
+    }
+    return b"".join(_field(name, value.encode()) for name, value in fields.items() if name)
+
+
+def _field_name(key: str) -> str:
+    return "".join(char if char.isascii() and char.isalnum() else "_" for char in key.upper()).lstrip("_")
+
+
+def _field(name: str, value: bytes) -> bytes:
+    if b"\n" not in value:
+        return name.encode() + b"=" + value + b"\n"
+    return name.encode() + b"\n" + struct.pack("<Q", len(value)) + value + b"\n"
+
+
+# ---------------------------------------------------------------------------------------------- GELF
+
+
+def _gelf(options: Mapping[str, str], origin: Origin) -> Sink:
+    address = options["gelf-address"]
+    connection = _connected(address, 12201)
+    if address.startswith("tcp"):
+        return Sink(connection, lambda line: [gelf_message(line, origin) + b"\0"])
+    pack = {"none": bytes, "zlib": zlib.compress, "gzip": gzip.compress}[
+        options.get("gelf-compression-type", "gzip")
+    ]
+    return Sink(connection, lambda line: gelf_chunks(pack(gelf_message(line, origin)), os.urandom(8)))
+
+
+def gelf_message(line: LogLine, origin: Origin) -> bytes:
+    """GELF 1.1."""
+    fields = {
+        "version": "1.1",
+        "host": origin.host,
+        "short_message": _text(line),
+        "timestamp": line.nanos / 1e9,
+        "level": _LEVELS[line.stream],
+        "_container_id": origin.task_id,
+        "_container_name": origin.name,
+        "_image_name": origin.image,
+        "_tag": origin.tag,
+        **{f"_{key}": value for key, value in origin.extra.items()},
+    }
+    return json.dumps(fields, ensure_ascii=False).encode()
+
+
+def gelf_chunks(message: bytes, name: bytes) -> Sequence[bytes]:
+    """A message as datagrams; one that needs more than GELF allows is left out."""
+    if len(message) <= _CHUNK:
+        return [message]
+    pieces = [message[at : at + _CHUNK] for at in range(0, len(message), _CHUNK)]
+    if len(pieces) > _MOST_CHUNKS:
+        return []
+    head = b"\x1e\x0f" + name
+    return [head + bytes((number, len(pieces))) + piece for number, piece in enumerate(pieces)]
+
+
+# ---------------------------------------------------------------------------------------------- fluentd
+
+
+def _fluentd(options: Mapping[str, str], origin: Origin) -> Sink:
+    address = options.get("fluentd-address", "localhost:24224")
+    connection = _connected(address if "://" in address else f"tcp://{address}", 24224)
+    return Sink(connection, lambda line: [fluentd_message(line, origin)])
+
+
+def fluentd_message(line: LogLine, origin: Origin) -> bytes:
+    """The forward protocol's message mode: [tag, time, record] as MessagePack."""
+    record = {
+        "container_id": origin.task_id,
+        "container_name": f"/{origin.name}",
+        "source": line.stream,
+        "log": _text(line),
+        **origin.extra,
+    }
+    return b"\x93" + _packed(origin.tag) + struct.pack(">BI", 0xCE, line.nanos // 10**9) + _packed_map(record)
+
+
+def _packed(text: str) -> bytes:
+    data = text.encode()
+    return struct.pack(">BI", 0xDB, len(data)) + data
+
+
+def _packed_map(record: Mapping[str, str]) -> bytes:
+    pairs = b"".join(_packed(key) + _packed(value) for key, value in record.items())
+    return struct.pack(">BH", 0xDE, len(record)) + pairs

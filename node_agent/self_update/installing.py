@@ -1,0 +1,223 @@
+"""Puts another version of pyswarm in the place of this machine's, and takes it back unless somebody says in time that
+it is good.
+
+Runs by itself, beside the daemons that it restarts: `python -I program.pyz DIRECTORY`. The directory has the job
+(`job.json`) and its packages; what becomes of it is written there (`progress.json`). Whoever finds the machine well
+makes the file `good`; whoever does not, the file `bad`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Literal
+
+from node_agent.self_update import packing
+from pyswarm.host.supervisor import hold, holder
+
+PATIENCE = 180.0
+"""Seconds in which the node's agent has to be back with its managers; in twice the time somebody has to call the new
+version good."""
+LOCK = 120
+"""Seconds for which apt waits for another one that is at work."""
+_QUIET = {"DEBIAN_FRONTEND": "noninteractive", "PIP_ROOT_USER_ACTION": "ignore", "PYSWARM_NO_RESTART": "1"}
+"""The last one keeps the Debian package from restarting the daemons by itself."""
+_APT = ("apt-get", "install", "-y", "--no-remove", "--allow-downgrades", "--reinstall")
+_PIP = (sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index")
+"""Without an index: the cluster's machines need not reach one."""
+Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
+
+_RESTART = """
+import sys
+from pathlib import Path
+from pyswarm import daemons, nodeconfig, tmpfs
+config = nodeconfig.load(Path(sys.argv[1]))
+daemons.stop(config)
+config.session_file.unlink(missing_ok=True)
+tmpfs.ensure(config.run)
+daemons.start(config)
+"""
+"""Runs under the new version and, after a rollback, under the previous one, so it uses the module names of 0.1.0."""
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    state: str
+    """The node's state directory."""
+    run: str
+    packages: tuple[str, ...]
+    """Files: this machine takes those that fit it (`packing.fitting`)."""
+    patience: float = PATIENCE
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    phase: Phase = "none"
+    text: str = ""
+    """Why it failed, or was taken back."""
+
+
+class Failure(Exception):
+    pass
+
+
+def read(directory: Path) -> Progress:
+    """What became of the last job."""
+    try:
+        return Progress(**json.loads((directory / "progress.json").read_text()))
+    except (OSError, ValueError, TypeError):
+        return Progress()
+
+
+def note(directory: Path, phase: Phase, text: str = "") -> None:
+    new = directory / "progress.new"
+    new.write_text(json.dumps(asdict(Progress(phase, text))))
+    new.replace(directory / "progress.json")
+
+
+def read_job(directory: Path) -> Job:
+    raw = json.loads((directory / "job.json").read_text())
+    return Job(raw["state"], raw["run"], tuple(raw["packages"]), raw["patience"])
+
+
+def perform(directory: Path) -> None:
+    """The whole job; what becomes of it is in the directory. What is replaced is what this interpreter belongs to."""
+    job, here = read_job(directory), packing.installed()
+    note(directory, "installing")
+    try:
+        packages = packing.fitting(job.packages, here)
+        check(packages)
+        former = _former(here, packages, directory)
+    except (Failure, packing.Unpackable) as error:
+        note(directory, "taken back", str(error))  # it was never away
+        return
+    try:
+        python = install(packages)
+        _run(python, "-c", "import manager.main, node_agent.main")  # before anything is stopped
+        _restart(python, job)
+        note(directory, "trying")
+        _wait_until_good(job, directory)
+    except Failure as error:
+        note(directory, *_take_back(job, former, str(error)))
+        return
+    note(directory, "done")
+
+
+def _former(here: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
+    """Packages of what is installed now; none where it stays beside the new one."""
+    if here.kind != "deb" and packages[0].endswith(".deb"):
+        return []
+    place = directory / "former"
+    place.mkdir(exist_ok=True)
+    return [str(packing.pack(here.kind, place))]
+
+
+def _take_back(job: Job, former: Sequence[str], reason: str) -> tuple[Phase, str]:
+    try:
+        if former:
+            install(former)
+        _restart(sys.executable, job)
+    except Failure as error:
+        return "failed", f"{reason}; and the former version does not start any more: {error}"
+    return "taken back", reason
+
+
+# ------------------------------------------------------------------------------ its steps
+
+
+def check(packages: Sequence[str]) -> None:
+    """Raise Failure unless everything that the packages need is here, or among them. Changes nothing."""
+    if packages[0].endswith(".deb"):
+        _run(*_APT, "--simulate", *packages)
+    else:
+        _run(*_PIP, "--dry-run", *packages)
+
+
+def install(packages: Sequence[str]) -> str:
+    """Returns the interpreter that has the new version."""
+    if packages[0].endswith(".deb"):
+        wait = f"DPkg::Lock::Timeout={LOCK}"
+        _run(*_APT, "-o", wait, *packages)
+        return f"{packing.PACKAGED}/bin/python"
+    origin = packing.origin()
+    _run(*_PIP, "--force-reinstall", "--no-deps", *packages)
+    packing.keep_origin(origin)
+    return sys.executable
+
+
+def _restart(python: str, job: Job) -> None:
+    _run(python, "-c", _RESTART, job.state)
+
+
+def _wait_until_good(job: Job, directory: Path) -> None:
+    """Raises Failure when the agent does not come up, does not stay up, or nobody calls it good."""
+    began = time.monotonic()
+    last = began
+    """When the agent was last seen with its managers."""
+    while not (directory / "good").exists():
+        now = time.monotonic()
+        if (directory / "bad").exists():
+            raise Failure((directory / "bad").read_text())
+        if Path(job.run, "session").exists() and holder(Path(job.run, "agent.lock")):
+            last = now
+        if now - last > job.patience:
+            raise Failure(f"the new version does not come up\n{_last_words(job)}")
+        if now - began > 2 * job.patience:
+            raise Failure(f"nobody has called the new version good within {2 * job.patience:.0f} s")
+        time.sleep(0.1)
+
+
+def _last_words(job: Job) -> str:
+    lines: list[str] = []
+    for name in ("manager", "agent"):
+        with contextlib.suppress(OSError):
+            text = Path(job.state, "log", f"{name}.log").read_text(errors="replace")
+            lines += [f"{name}: {line}" for line in text.splitlines()[-2:]]
+    return "\n".join(lines)
+
+
+def _run(*command: str) -> None:
+    """Raises Failure with the program's last words."""
+    done = subprocess.run(
+        command,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+        env={**os.environ, **_QUIET},
+        cwd="/",
+    )
+    if done.returncode:
+        said = (done.stderr.strip() or done.stdout.strip()).splitlines()
+        raise Failure("\n".join(said[-4:]) or f"{command[0]} ended with {done.returncode}")
+
+
+def _checked(directory: Path) -> str | None:
+    """What keeps the job from being done."""
+    try:
+        check(packing.fitting(read_job(directory).packages, packing.installed()))
+    except (Failure, packing.Unpackable) as error:
+        return str(error)
+    return None
+
+
+def main() -> None:
+    directory = Path(sys.argv[1])
+    if sys.argv[2:] == ["check"]:
+        raise SystemExit(_checked(directory))
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    if hold(directory / "lock") is None:
+        return  # another one is at it
+    try:
+        perform(directory)
+    except Exception as error:
+        note(directory, "failed", f"{type(error).__name__}: {error}")
+        raise

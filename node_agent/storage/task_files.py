@@ -1,0 +1,97 @@
+"""A task's secrets and configs: files on tmpfs, below `Paths.task_run`; no secret touches a disk."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from node_agent.interfaces import BindMount, Paths
+from node_agent.storage.task_mounts import clean_path
+from pyswarm.errors import Invalid
+from pyswarm.objects import Config, Node, Secret, Task
+from pyswarm.specs import FileReference
+from pyswarm.validation.templating import render_payload
+
+_SECRETS = "/run/secrets"
+_MODE_MASK = 0o7777
+
+
+class TaskFiles:
+    """Writes them for the tasks of one node."""
+
+    def __init__(self, paths: Paths, node: Node) -> None:
+        """`node` gives templates their values."""
+        self._paths = paths
+        self._node = node
+
+    def write(
+        self, task: Task, secrets: Mapping[str, Secret], configs: Mapping[str, Config]
+    ) -> list[BindMount]:
+        """The files, and how they are mounted."""
+        spec, made = task.spec.container, list[BindMount]()
+        if not spec.secrets and not spec.configs:
+            return made
+        run = self._paths.task_run(task.id)
+        shared, taken = run / "secrets", set[str]()
+        for number, reference in enumerate(spec.secrets):
+            where = f"secrets[{number}]"
+            item = secrets.get(reference.source_id)
+            if item is None:
+                raise Invalid(f"{where}: secret {reference.source_name} is not on this node")
+            content = render_payload(item, task, self._node, secrets, configs)
+            target = _file_target(where, reference, item.spec.name, _SECRETS)
+            if target in taken:
+                raise Invalid(f"{where}: target {target} is used twice")
+            taken.add(target)
+            if target.startswith(_SECRETS + "/"):
+                _write(shared / target.removeprefix(_SECRETS + "/"), content, reference, where)
+            else:
+                made.append(self._single(task, f"s{number}", target, content, reference, where))
+        if shared.exists():
+            made.append(_bound(shared, _SECRETS))
+        for number, reference in enumerate(spec.configs):
+            where = f"configs[{number}]"
+            config = configs.get(reference.source_id)
+            if config is None:
+                raise Invalid(f"{where}: config {reference.source_name} is not on this node")
+            content = render_payload(config, task, self._node, secrets, configs)
+            target = _file_target(where, reference, config.spec.name, "/")
+            made.append(self._single(task, f"c{number}", target, content, reference, where))
+        return made
+
+    def _single(
+        self, task: Task, name: str, target: str, content: bytes, reference: FileReference, where: str
+    ) -> BindMount:
+        path = self._paths.task_run(task.id) / "files" / name
+        _write(path, content, reference, where)
+        return _bound(path, target)
+
+
+def _bound(source: Path, target: str) -> BindMount:
+    return BindMount(source=str(source), target=target, options=("rbind", "rprivate", "ro"))
+
+
+def _file_target(where: str, reference: FileReference, name: str, base: str) -> str:
+    target = reference.target or name
+    if ".." in target.split("/") or not target.strip("/") or "\0" in target:
+        raise Invalid(
+            f"{where}: invalid target {target!r}: want a file name, or an absolute path without `..`"
+        )
+    return clean_path(target if target.startswith("/") else f"{base}/{target}")
+
+
+def _write(path: Path, content: bytes, reference: FileReference, where: str) -> None:
+    """A file readable by nobody until owner and mode are right; one that is there is replaced at once, so
+    that a container which has its directory mounted never misses it."""
+    if not (reference.uid or "0").isdecimal() or not (reference.gid or "0").isdecimal():
+        raise Invalid(f"{where}: uid and gid must be numbers, not {reference.uid!r} and {reference.gid!r}")
+    path.parent.mkdir(parents=True, exist_ok=True, mode=0o755)
+    fresh = path.with_name(f".{path.name}.new")
+    fresh.unlink(missing_ok=True)
+    fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+    with open(fd, "wb") as file:
+        file.write(content)
+        os.fchown(fd, int(reference.uid or "0"), int(reference.gid or "0"))
+        os.fchmod(fd, reference.mode & _MODE_MASK)
+    fresh.replace(path)

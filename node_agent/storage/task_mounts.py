@@ -1,0 +1,316 @@
+"""What is mounted into a task's container: volumes, directories and files of the node, tmpfs.
+
+Mounts are made by mount(2), nothing is forked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import posixpath
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from node_agent.interfaces import BindMount, ImageConfig, Paths, shared_memory
+from node_agent.runtime.oci_spec.mounts import DEFAULT_SHM
+from node_agent.storage import mounts
+from node_agent.volumes import LocalVolume, VolumeStore, check_name, from_spec
+from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.uses import VolumeUses
+from pyswarm.clock import Clock
+from pyswarm.concurrency import SingleFlight
+from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.objects import Task, Volume
+from pyswarm.specs import Mount
+from pyswarm.status import docker_socket
+
+_PROPAGATIONS = ("", "private", "rprivate", "shared", "rshared", "slave", "rslave")
+_MODE_MASK = 0o7777
+_DOCKERS_DATA = Path("/var/lib/docker")
+_SETTINGS = frozenset((".conf", ".cfg", ".cnf", ".ini", ".yml", ".yaml", ".json", ".toml", ".xml", ".env"))
+_FILES = _SETTINGS | {
+    ".sock",
+    ".pem",
+    ".crt",
+    ".key",
+    ".sql",
+    ".sh",
+    ".txt",
+    ".html",
+    ".php",
+    ".py",
+    ".js",
+    ".lua",
+}
+"""What the names of files end with."""
+
+
+@dataclass(slots=True)
+class _Work:
+    """What one `prepare` gathers."""
+
+    task: Task
+    image: ImageConfig
+    lower: Path
+    volumes: Mapping[str, Volume]
+    mounts: list[BindMount] = field(default_factory=list[BindMount])
+    used: list[str] = field(default_factory=list[str])
+    written: list[str] = field(default_factory=list[str])
+    """Of the volumes used, those that it may write to."""
+    fill: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
+    """Volumes to fill with the image's content, and from where in it."""
+
+    @property
+    def owner(self) -> str:
+        """Whose the volumes without a name are, and who counts as the user of all: the container, if it outlives the
+        task."""
+        return self.task.layer or self.task.id
+
+
+class TaskMounts:
+    """Makes the mounts of the tasks of one node."""
+
+    def __init__(
+        self, paths: Paths, volumes: VolumeStore, uses: VolumeUses, copies: VolumeCopies, clock: Clock
+    ) -> None:
+        self._paths = paths
+        self._volumes = volumes
+        self._uses = uses
+        self._copies = copies
+        self._clock = clock
+        self._filling = SingleFlight[str, None]()
+
+    async def make(
+        self, task: Task, image: ImageConfig, lower: Path, volumes: Mapping[str, Volume]
+    ) -> list[BindMount]:
+        """All but the task's secrets and configs. `lower` is the image's root, `volumes` are the cluster's."""
+        work = _Work(task, image, lower, {volume.spec.name: volume for volume in volumes.values()})
+        if _touches_devices(work):
+            await asyncio.to_thread(self._volume_mounts, work)
+        else:
+            self._volume_mounts(work)
+        for name, target in work.fill:
+            await self._fill_once(name, lower, target)
+        self._subpaths(work)
+        if task.spec.container.ipc_mode == "shareable":
+            work.mounts.append(self._shared_memory(task))
+        return work.mounts
+
+    def _volume_mounts(self, work: _Work) -> None:
+        taken = set[str]()
+        for number, mount in enumerate(work.task.spec.container.mounts):
+            where = f"mounts[{number}]"
+            target = _target(where, mount.target)
+            taken.add(target)
+            try:
+                work.mounts.append(self._mount(work, mount, target))
+            except OSError as error:
+                raise Invalid(f"{where}: {mount.source or target}: {error.strerror}") from error
+            except PyswarmError as error:
+                text = str(error)
+                raise type(error)(text if text.startswith(where) else f"{where}: {text}") from error
+        for target in work.image.volumes:
+            clean = clean_path(target)
+            if clean not in taken:
+                work.mounts.append(self._volume(work, Mount(target=clean), clean))
+        if work.used:
+            self._uses.note(work.owner, work.used)
+            self._copies.taken(work.written, work.task)
+
+    def _mount(self, work: _Work, mount: Mount, target: str) -> BindMount:
+        if mount.type == "bind":
+            return self._bind(work, mount, target)
+        if mount.type == "volume":
+            return self._volume(work, mount, target)
+        if mount.type == "tmpfs":
+            return self._tmpfs(mount, target)
+        raise Invalid(f"mount type {mount.type!r} is not supported here: use bind, volume, tmpfs or image")
+
+    def _bind(self, work: _Work, mount: Mount, target: str) -> BindMount:
+        source = Path(mount.source)
+        if not source.is_absolute() or ".." in source.parts:
+            raise Invalid(f"bind source must be an absolute path without `..`: {mount.source!r}")
+        if mount.bind_propagation not in _PROPAGATIONS:
+            raise Invalid(f"invalid propagation mode {mount.bind_propagation!r}")
+        if mount.source in docker_socket.PATHS:
+            source = self._engine_socket(source)
+        elif (own := self._in_place_of_dockers(source)) is not None:
+            source = own
+        elif not source.exists():
+            if not mount.bind_create_host_path or _meant_as_file(source, target, work.lower):
+                raise Invalid(
+                    f'invalid mount config for type "bind": bind source path does not exist: {source}'
+                )
+            source.mkdir(parents=True, exist_ok=True)
+        how = "bind" if mount.bind_non_recursive else "rbind"
+        propagation = mount.bind_propagation or "rprivate"
+        if not mount.read_only:
+            return BindMount(source=str(source), target=target, options=(how, propagation))
+        whole = how == "rbind" and propagation == "rprivate" and mount.bind_read_only != "top"
+        if mount.bind_read_only == "whole" and not whole:
+            raise Invalid(f"{target}: a bind is read-only as a whole with `rprivate` propagation alone")
+        read_only = "rro" if whole else "ro"
+        return BindMount(source=str(source), target=target, options=(how, propagation, read_only))
+
+    def _engine_socket(self, asked: Path) -> Path:
+        """What answers Docker's clients here: pyswarm, or else a Docker beside it."""
+        own = self._paths.docker_socket
+        if own is not None:
+            return own
+        if asked.is_socket():
+            return asked
+        raise Invalid(
+            f"nothing serves Docker's API on this node ({asked}): let the service run on managers, or label the node "
+            f"{docker_socket.NODE_LABEL}=true"
+        )
+
+    def _in_place_of_dockers(self, asked: Path) -> Path | None:
+        """What the agent has instead of something in Docker's directory, which machines without Docker lack: the
+        volumes lie in both alike, and tools that look at them (Portainer's agent) name them there."""
+        if not asked.is_relative_to(_DOCKERS_DATA) or asked.exists():
+            return None
+        (self._paths.state / "volumes").mkdir(mode=0o700, exist_ok=True)
+        own = self._paths.state / asked.relative_to(_DOCKERS_DATA)
+        return own if own.exists() else None
+
+    def _tmpfs(self, mount: Mount, target: str) -> BindMount:
+        options = ["nosuid", "nodev", "noexec", f"mode={(mount.tmpfs_mode or 0o1777) & _MODE_MASK:o}"]
+        if mount.tmpfs_size:
+            options.append(f"size={mount.tmpfs_size}")
+        options += mount.tmpfs_options
+        if mount.read_only:
+            options.append("ro")
+        return BindMount(source="tmpfs", target=target, type="tmpfs", options=tuple(options))
+
+    def _volume(self, work: _Work, mount: Mount, target: str) -> BindMount:
+        if mount.source:
+            wanted, counts = self._wanted(work, mount)
+            volume = self._volumes.create(wanted, change=counts)
+        else:
+            volume = self._volumes.create(self._anonymous(work, mount, target))
+        data = self._volumes.attach(volume)
+        work.used.append(volume.name)
+        if not (mount.read_only or volume.anonymous):
+            work.written.append(volume.name)
+        if not mount.volume_no_copy and not mount.volume_subpath and self._volumes.needs_filling(volume.name):
+            work.fill.append((volume.name, target))
+        options = ("rbind", "rprivate", "rro") if mount.read_only else ("rbind", "rprivate")
+        return BindMount(source=str(data), target=target, options=options)
+
+    def _wanted(self, work: _Work, mount: Mount) -> tuple[LocalVolume, bool]:
+        """The volume, and whether its options are to count on this node whatever it has: those of the cluster's
+        volume do, and where it has none those that come with the mount. So every node mounts the same."""
+        name, now = check_name(mount.source), self._clock.now()
+        known, driver = work.volumes.get(name), mount.volume_driver
+        if known is not None:
+            return from_spec(known.spec, now), True
+        if driver is not None and driver.name not in ("", "local"):
+            raise Invalid(f"volume driver {driver.name!r} is not on this node: use local")
+        options = dict(driver.options) if driver is not None else {}
+        wanted = LocalVolume(name=name, options=options, labels=dict(mount.volume_labels), created=now)
+        return wanted, bool(options)
+
+    def _anonymous(self, work: _Work, mount: Mount, target: str) -> LocalVolume:
+        return LocalVolume(
+            name=hashlib.sha256(f"{work.owner} {target}".encode()).hexdigest(),
+            options=dict(mount.volume_driver.options) if mount.volume_driver else {},
+            labels=dict(mount.volume_labels),
+            created=self._clock.now(),
+            anonymous=True,
+            task_id=work.owner,
+        )
+
+    async def _fill_once(self, name: str, lower: Path, target: str) -> None:
+        """Fill a volume; tasks that want the same one meanwhile wait for the same copy. A cancelled task
+        leaves the copy running: others may need it, and a thread cannot be stopped."""
+        if name not in self._filling.keys and not self._volumes.needs_filling(name):
+            return
+        try:
+            await self._filling.do(name, lambda: asyncio.to_thread(self._volumes.fill, name, lower, target))
+        except OSError as error:
+            raise Invalid(
+                f"volume {name}: cannot copy the image's {target}: {error.strerror} ({error.filename})"
+            ) from error
+
+    def _subpaths(self, work: _Work) -> None:
+        """Bind each subpath of a volume, or of an image (which is a bind by now), to a place of ours, by descriptor: a
+        link that a container puts into the volume meanwhile cannot lead out of it."""
+        for number, mount in enumerate(work.task.spec.container.mounts):
+            if mount.type in ("volume", "bind") and mount.volume_subpath:
+                made = work.mounts[number]
+                place = self._paths.task_run(work.task.id) / "mounts" / str(number)
+                try:
+                    _bind_subpath(Path(made.source), mount.volume_subpath, place)
+                except OSError as error:
+                    raise Invalid(
+                        f"mounts[{number}]: cannot access path in {mount.type} {mount.source}: "
+                        f"subpath {mount.volume_subpath!r}: {error.strerror}"
+                    ) from error
+                work.mounts[number] = BindMount(source=str(place), target=made.target, options=made.options)
+
+    def _shared_memory(self, task: Task) -> BindMount:
+        """/dev/shm where other containers can have it too: made by the runtime, it would be this one's alone."""
+        place = self._paths.shm(task.id)
+        if not mounts.is_mount(place):
+            place.mkdir(parents=True, exist_ok=True)
+            size = task.spec.container.shm_size or DEFAULT_SHM
+            flags = mounts.MS_NOSUID | mounts.MS_NODEV | mounts.MS_NOEXEC
+            mounts.mount("shm", place, "tmpfs", flags, f"mode=1777,size={size}")
+        return shared_memory(place)
+
+
+def _touches_devices(work: _Work) -> bool:
+    """Whether a mount may block: a volume of NFS and the like."""
+    drivers = [mount.volume_driver for mount in work.task.spec.container.mounts]
+    return any(driver and driver.options for driver in drivers) or any(
+        volume.spec.driver.options for volume in work.volumes.values()
+    )
+
+
+def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
+    """Whether a path that is not there was to be a file, so that a folder in its place would do harm: the image has a
+    file at the mount's target, or both are named as files are."""
+    if source.suffix in _FILES and source.suffix == Path(target).suffix:
+        return True
+    try:
+        with mounts.path_in_root(lower, target) as found:
+            return found.is_file()
+    except OSError:
+        return False
+
+
+def _target(where: str, target: str) -> str:
+    """A mount's place in the container: absolute, without `..`, not the root."""
+    if not target.startswith("/"):
+        raise Invalid(f"{where}: invalid mount target, must be an absolute path in the container: {target!r}")
+    if ".." in target.split("/"):
+        raise Invalid(f"{where}: invalid mount target, `..` is not allowed: {target!r}")
+    clean = clean_path(target)
+    if clean == "/":
+        raise Invalid(f"{where}: invalid mount target, destination can't be '/'")
+    return clean
+
+
+def clean_path(path: str) -> str:
+    """An absolute path without doubled slashes; normpath alone keeps two at the start."""
+    return "/" + posixpath.normpath("/" + path).strip("/")
+
+
+def refuse_duplicates(found: Sequence[BindMount]) -> None:
+    seen = set[str]()
+    for mount in found:
+        if mount.target in seen:
+            raise Invalid(f"mounts: duplicate mount point: {mount.target}")
+        seen.add(mount.target)
+
+
+def _bind_subpath(data: Path, subpath: str, place: Path) -> None:
+    with mounts.path_in_root(data, subpath) as source:
+        if not mounts.is_mount(place):
+            place.parent.mkdir(parents=True, exist_ok=True)
+            if source.is_dir():
+                place.mkdir(exist_ok=True)
+            else:
+                place.touch()
+            mounts.mount(str(source), place, "", mounts.MS_BIND | mounts.MS_REC)

@@ -1,0 +1,168 @@
+"""Where tasks find their files: a root, and all that is mounted into it.
+
+The writable layers are those of `node_agent.storage.layers`; what is mounted is told by
+`node_agent.storage.task_mounts` and `node_agent.storage.task_files`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.interfaces import BindMount, ImageConfig, Paths
+from node_agent.runtime import users
+from node_agent.storage import mounts
+from node_agent.storage.layers import Layers
+from node_agent.storage.task_files import TaskFiles
+from node_agent.storage.task_mounts import TaskMounts, refuse_duplicates
+from node_agent.volumes import VolumeStore
+from node_agent.volumes.copies import VolumeCopies
+from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.uses import VolumeUses
+from pyswarm.clock import Clock, SystemClock
+from pyswarm.errors import NotFound
+from pyswarm.objects import Config, Node, Secret, Task, Volume
+
+_STRAY = 3600.0
+"""Seconds after which the files of a container that was never started, and is gone, may go as well."""
+
+
+class Storage:
+    """StoragePort on this machine's kernel."""
+
+    def __init__(self, paths: Paths, node: Node, clock: Clock | None = None) -> None:
+        """`node` gives templates in secrets and configs their values."""
+        self._paths = paths
+        self._clock = clock or SystemClock()
+        self._volumes = VolumeStore(paths.state / "volumes")
+        self.uses = VolumeUses(paths, self._volumes)
+        self.copies = VolumeCopies(paths.state / "volumes", self._clock)
+        self.moves = VolumeMoves(paths.state / "volumes", self.uses.of, self._clock)
+        self._mounts = TaskMounts(paths, self._volumes, self.uses, self.copies, self._clock)
+        self._files = TaskFiles(paths, node)
+        self._layers = Layers(paths)
+        self._verified = False
+
+    async def prepare(
+        self,
+        task: Task,
+        image: ImageConfig,
+        lower: Path,
+        secrets: Mapping[str, Secret],
+        configs: Mapping[str, Config],
+        volumes: Mapping[str, Volume],
+    ) -> tuple[Path, Sequence[BindMount]]:
+        """See StoragePort."""
+        self._check_run()
+        made = await self._mounts.make(task, image, lower, volumes)
+        root = self._layers.mount(task, image.id, lower)
+        made += self._files.write(task, secrets, configs)
+        refuse_duplicates(made)
+        return root, sorted(made, key=lambda mount: mount.target.count("/"))
+
+    async def resolve_user(
+        self, task: Task, image: ImageConfig, root: Path
+    ) -> tuple[tuple[int, int, tuple[int, ...]], str]:
+        """See StoragePort. The image's passwd and group are read without following links out of it."""
+        spec = task.spec.container
+        wanted = spec.user or image.user
+        groups = (*spec.groups, *spec.group_add)
+        passwd = users.read_inside(str(root), "/etc/passwd")
+        group = users.read_inside(str(root), "/etc/group") if wanted or groups else ""
+        found = users.resolve(wanted or "0", passwd, group)
+        more = [users.resolve(f"{found.uid}:{name}", passwd, group).gid for name in groups]
+        extra = tuple(dict.fromkeys((*found.groups, *more)))
+        return (found.uid, found.gid, extra), _home(found.uid, passwd)
+
+    async def release(self, task_id: str, *, keep_layer: bool) -> None:
+        """See StoragePort. Anonymous volumes go with the layer; named ones stay."""
+        await asyncio.to_thread(self._release, task_id, keep_layer)
+
+    async def forget(self, task_id: str) -> None:
+        """See StoragePort."""
+        await asyncio.to_thread(self._forget, task_id)
+
+    async def known(self) -> Sequence[str]:
+        """See StoragePort. Without containers that were never started: no task speaks for them."""
+        found = set[str]()
+        for base in (self._paths.state / "tasks", self._paths.run / "tasks"):
+            with suppress(FileNotFoundError):
+                found.update(entry.name for entry in os.scandir(base))
+        return sorted(found - set(self._layers.unused()))
+
+    def layer_image(self, owner: str) -> str:
+        """See `Layers.image`."""
+        return self._layers.image(owner)
+
+    def layers(self) -> Mapping[str, tuple[int, bool]]:
+        """See `Layers.sizes`."""
+        return self._layers.sizes()
+
+    async def forget_unused(self, containers: Collection[str]) -> None:
+        """Forget those of the containers that were never started; tasks speak for the others."""
+        for owner in set(self._layers.unused()) & set(containers):
+            await self.forget(owner)
+
+    async def forget_strays(self, known: Collection[str]) -> None:
+        """Forget the containers that were never started and are not known any more, but for new ones: they may have
+        been made since somebody looked."""
+        old = self._clock.now() - _STRAY
+        await self.forget_unused(self._layers.gone(known, old))
+
+    def _check_run(self) -> None:
+        if not self._verified:
+            mounts.verify_tmpfs(self._paths.run)
+            self._verified = True
+
+    def _release(self, task_id: str, keep_layer: bool) -> None:
+        owner, run = self._layers.owner(task_id), self._paths.task_run(task_id)
+        last = self._layers.release(task_id)
+        with suppress(FileNotFoundError):
+            for entry in os.scandir(run / "mounts"):
+                with suppress(OSError):
+                    mounts.unmount(entry.path)
+        for name in ("mounts", "secrets", "files"):
+            shutil.rmtree(run / name, ignore_errors=True)
+        if owner != task_id or keep_layer:
+            # The container goes on having its volumes; what is mounted from elsewhere need not be there meanwhile.
+            if last:
+                self._let_go(owner, self.uses.names_of(owner), True)
+            return
+        used = self.uses.names_of(task_id)
+        self._layers.remove(task_id)
+        (self._paths.task_state(task_id) / "volumes").unlink(missing_ok=True)
+        self._let_go(task_id, used, False)
+
+    def _let_go(self, task_id: str, used: Sequence[str], keep_layer: bool) -> None:
+        """Remove the task's anonymous volumes; unmount those from elsewhere that nobody uses now."""
+        if not used:
+            return
+        self.copies.let_go(used, task_id)
+        others = {name for name, users in self.uses.by_volume().items() if set(users) != {task_id}}
+        for name in used:
+            with suppress(NotFound):
+                volume = self._volumes.get(name)
+                if volume.anonymous and volume.task_id == task_id and not keep_layer:
+                    self._volumes.remove(name)
+                elif volume.options and name not in others:
+                    self._volumes.detach(name)
+
+    def _forget(self, task_id: str) -> None:
+        self._release(task_id, False)
+        for volume in self._volumes.list():
+            if volume.anonymous and volume.task_id == task_id:
+                self._volumes.remove(volume.name)
+        for base in (self._paths.task_run(task_id), self._paths.task_state(task_id)):
+            shutil.rmtree(base, ignore_errors=True)
+
+
+def _home(uid: int, passwd: str) -> str:
+    for line in passwd.splitlines():
+        fields = line.split(":")
+        if len(fields) >= 6 and fields[2] == str(uid) and fields[5]:
+            return fields[5]
+    return "/root" if uid == 0 else "/"

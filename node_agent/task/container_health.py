@@ -1,0 +1,89 @@
+"""A container's health: probes of it for as long as it runs."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from node_agent.interfaces import RuntimePort
+from node_agent.task import lifecycle
+from node_agent.task.lifecycle import Health, HealthPolicy
+from pyswarm.clock import Clock
+from pyswarm.errors import PyswarmError
+from pyswarm.host.limits import lacking
+from pyswarm.objects import TaskStatus
+
+_log = logging.getLogger(__name__)
+PROBES = 5
+"""Checks of a container's health that are remembered, as by docker."""
+
+
+@dataclass(frozen=True, slots=True)
+class Probe:
+    """One check of a container's health, in Unix time."""
+
+    began: float
+    ended: float
+    code: int
+    output: str
+    streak: int
+    """Failures in a row until then."""
+
+
+class ContainerHealth:
+    def __init__(self, runtime: RuntimePort, clock: Clock, task_id: str) -> None:
+        self._runtime, self._clock, self._task_id = runtime, clock, task_id
+        self.probes: deque[Probe] = deque(maxlen=PROBES)
+        """The last checks."""
+        self.outcomes = [0, 0]
+        """Checks that succeeded, and that failed."""
+
+    async def until_unhealthy(
+        self,
+        policy: HealthPolicy,
+        status: TaskStatus,
+        moving: asyncio.Event,
+        show: Callable[[HealthPolicy, Health], None],
+    ) -> str:
+        """Probe the container as long as it is well, while its processes are `moving`; returns why it is not. Each
+        look's outcome is shown."""
+        health = self._so_far(status)
+        while health.state != "unhealthy":
+            await asyncio.sleep(max(0.0, lifecycle.next_probe(policy, health) - self._clock.monotonic()))
+            await moving.wait()
+            began = self._clock.monotonic()
+            try:
+                code, output = await self._run(policy)
+            except OSError as error:  # the agent's own want says nothing of the container's health
+                _log.warning("task %s: its health cannot be asked for: %s", self._task_id, error)
+                health = replace(health, last_at=self._clock.monotonic())
+                continue
+            ended = self._clock.monotonic()
+            health = lifecycle.observe(policy, health, code, output, began, ended)
+            self.probes.append(
+                Probe(self._clock.now() - ended + began, self._clock.now(), code, output, health.streak)
+            )
+            self.outcomes[code != 0] += 1
+            show(policy, health)
+        return lifecycle.unhealthy_error(health)
+
+    def _so_far(self, status: TaskStatus) -> Health:
+        """Where probing goes on, in monotonic time: a step of the machine's clock must not delay a probe."""
+        now = self._clock.monotonic()
+        age = max(0.0, self._clock.now() - status.started_at) if status.started_at else 0.0
+        return replace(
+            lifecycle.health_start(now - age),
+            state=status.health or "starting",
+            last_at=now if status.health == "healthy" else now - age,
+        )
+
+    async def _run(self, policy: HealthPolicy) -> tuple[int, str]:
+        try:
+            return await self._runtime.probe(self._task_id, policy.argv, policy.timeout)
+        except (PyswarmError, OSError) as error:
+            if lacking(error):
+                raise
+            return 1, str(error)

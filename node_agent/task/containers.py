@@ -1,0 +1,201 @@
+"""What people ask of a container here: to pause, its figures, its processes, and what it has changed."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+import shutil
+import stat
+from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from node_agent.archive.container_rootfs import Reach, Target
+from node_agent.images.buildah import Images
+from node_agent.images.builder import Commit
+from node_agent.runtime import users
+from node_agent.runtime.oci import Conmon
+from node_agent.worker import Worker
+from pyswarm.api import node_commands
+from pyswarm.clock import rfc3339
+from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
+from pyswarm.transport.message import own_fields
+
+MODIFIED, ADDED, DELETED = 0, 1, 2
+"""docker's kinds of changes."""
+_TOO_LONG = "Health check exceeded timeout"
+"""What is said of a check that was given up: docker has the exit code -1 for it."""
+_OPAQUE = "trusted.overlay.opaque"
+
+
+class Containers:
+    """The containers on this node."""
+
+    def __init__(self, reach: Reach, worker: Worker, runtime: Conmon, images: Images) -> None:
+        self._reach = reach
+        self._worker = worker
+        self._runtime = runtime
+        self._images = images
+
+    async def pause(self, task: str, paused: bool) -> None:
+        """Freeze the processes, or let them go on. Raises NotFound, Conflict."""
+        await self._worker.pause(task, paused)
+
+    def resize(self, task: str, rows: int, cols: int) -> None:
+        """Give the container's terminal a size. Raises NotFound."""
+        if self._worker.started(task).task.spec.container.tty:
+            self._runtime.resize(task, rows, cols)
+
+    async def update(self, asked: Target) -> None:
+        """Have a container made by hand keep to the limits of its spec from now on. Raises Invalid."""
+        if asked.container is None:
+            raise Invalid("the limits of a service's container are its service's")
+        await self._worker.limit(asked.container)
+
+    async def connected(self, container: str, networks: Collection[str]) -> None:
+        """See `Worker.connected`."""
+        await self._worker.connected(container, networks)
+
+    async def removal(self, owners: Collection[str]) -> None:
+        """See `Worker.removal`."""
+        await self._worker.removal(owners)
+
+    async def stats(self, task: str) -> Mapping[str, Any]:
+        """The container's use of the machine right now, as `ContainerStats`."""
+        found = await self._runtime.stats(task)
+        return {each.name: getattr(found, each.name) for each in own_fields(found)}
+
+    def user_problem(self, task: str, user: str) -> str:
+        """See `CheckUser`. Raises NotFound."""
+        try:
+            users.of_process(self._worker.started(task).status.pid, user)
+        except Invalid as error:
+            return str(error)
+        return ""
+
+    def health(self, task: str) -> Mapping[str, Any]:
+        """docker's `FailingStreak` and `Log` of the checks so far."""
+        probes = self._worker.started(task).health.probes
+        log = [
+            {
+                "Start": rfc3339(each.began),
+                "End": rfc3339(each.ended),
+                "ExitCode": -1 if each.output.startswith(_TOO_LONG) else each.code,
+                "Output": each.output,
+            }
+            for each in probes
+        ]
+        return {"FailingStreak": probes[-1].streak if probes else 0, "Log": log}
+
+    async def top(self, task: str, arguments: str) -> Mapping[str, Any]:
+        """The processes as the machine's `ps` shows them with these arguments: `titles` and `rows`."""
+        self._worker.started(task)
+        program = shutil.which("ps")
+        if program is None:
+            raise MissingProgram("ps", "procps", "it shows the processes")
+        try:
+            words = shlex.split(arguments)
+        except ValueError as error:
+            raise Invalid(f"ps: {error}") from None
+        pipe = asyncio.subprocess.PIPE
+        process = await asyncio.create_subprocess_exec(
+            program, *words, stdin=asyncio.subprocess.DEVNULL, stdout=pipe, stderr=pipe
+        )
+        output, complaint = await process.communicate()
+        if process.returncode:
+            raise Invalid(f"ps: {complaint.decode(errors='replace').strip()}")
+        return table(output.decode(errors="replace"), self._runtime.processes(task))
+
+    async def commit(self, asked: Target, image: node_commands.Commit) -> str:
+        """Make an image of the container as it is, which is frozen meanwhile if `pause` says so. The id."""
+        async with self._reach.files(asked) as place:
+            made = Commit(
+                upper=place.upper,
+                mounted=place.mounted,
+                container=asked.container.id if asked.container is not None else asked.task,
+                name=image.name,
+                author=image.author,
+                comment=image.comment,
+                instructions=image.instructions,
+            )
+            async with self._still(place.task if image.pause else ""):
+                return await self._images.commit(place.image_id, made)
+
+    @asynccontextmanager
+    async def _still(self, task: str) -> AsyncGenerator[None]:
+        """Freeze a task for the time of the block; one that is paused already stays so."""
+        frozen = bool(task)
+        try:
+            if task:
+                try:
+                    await self._worker.pause(task, True)
+                except Conflict:
+                    frozen = False
+            yield
+        finally:
+            if frozen:
+                with suppress(Conflict, NotFound):
+                    await self._worker.pause(task, False)
+
+    async def changes(self, asked: Target) -> Sequence[Mapping[str, Any]]:
+        """What differs from the image, as docker's `Path` and `Kind`, without what is mounted."""
+        async with self._reach.files(asked) as place:
+            image = await self._images.ensure(f"sha256:{place.image_id}", "never", "")
+            lower = await self._images.mount(image)
+            found = await asyncio.to_thread(lambda: list(differences(place.upper, lower, place.mounted)))
+        return [{"Path": path, "Kind": kind} for path, kind in found]
+
+
+def table(output: str, pids: Collection[int]) -> Mapping[str, Any]:
+    """Those rows of ps's output that are about the processes. Raises Invalid for one without their ids."""
+    lines = output.splitlines()
+    titles = lines[0].split() if lines else []
+    if "PID" not in titles:
+        raise Invalid("Couldn't find PID field in ps output")
+    wanted, place = {str(pid) for pid in pids}, titles.index("PID")
+    rows = (line.split(maxsplit=len(titles) - 1) for line in lines[1:])
+    return {"titles": titles, "rows": [row for row in rows if len(row) > place and row[place] in wanted]}
+
+
+def differences(upper: Path, lower: Path, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
+    """The paths in the upper directory of an overlay and what became of them, each directory before what is in it."""
+    yield from _below(upper, lower, "/", mounted)
+
+
+def _below(upper: Path, lower: Path | None, path: str, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
+    """`lower` is the image's directory in that place, None where it has none."""
+    names = {each.name for each in upper.iterdir()}
+    hidden = {each.name for each in lower.iterdir()} - names if lower and _opaque(upper) else set[str]()
+    for name in sorted(names | hidden):
+        place = f"{path}{name}"
+        if name in hidden:
+            yield place, DELETED
+        elif place not in mounted:
+            yield from _entry(upper / name, lower / name if lower else None, place, mounted)
+
+
+def _entry(upper: Path, lower: Path | None, path: str, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
+    found = upper.lstat()
+    if stat.S_ISCHR(found.st_mode) and found.st_rdev == 0:
+        yield path, DELETED
+        return
+    kind = MODIFIED if lower and os.path.lexists(lower) else ADDED
+    if not stat.S_ISDIR(found.st_mode):
+        yield path, kind
+        return
+    # A link of the image leads anywhere on this machine.
+    inner = lower if lower and lower.is_dir() and not lower.is_symlink() else None
+    inside = list(_below(upper, inner, f"{path}/", mounted))
+    if inside or not any(each.startswith(f"{path}/") for each in mounted):  # else it was made to mount there
+        yield path, kind
+        yield from inside
+
+
+def _opaque(path: Path) -> bool:
+    """Whether nothing of the image's directory shows through."""
+    try:
+        return os.getxattr(path, _OPAQUE, follow_symlinks=False) == b"y"
+    except OSError:
+        return False

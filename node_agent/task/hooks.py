@@ -1,0 +1,41 @@
+"""Lifecycle hooks: commands that are run in a container after its start and before its stop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+from node_agent.interfaces import ExecInput, ExecRequest, RuntimePort
+from node_agent.task import lifecycle
+from pyswarm.errors import PyswarmError
+from pyswarm.specs import Hook
+
+
+async def run(runtime: RuntimePort, task_id: str, hook: Hook, where: str, timeout: float) -> str:
+    """Run a lifecycle command in the container; returns what went wrong, "" for nothing."""
+    request = ExecRequest(
+        argv=hook.command,
+        env=hook.env,
+        user=hook.user,
+        working_dir=hook.working_dir,
+        privileged=hook.privileged,
+    )
+    output, code = b"", 0
+    try:
+        async with asyncio.timeout(timeout):
+            async for kind, data in await runtime.exec(task_id, request, _no_input()):
+                if kind == "exit":
+                    code = int(data)
+                else:
+                    output = (output + data)[-lifecycle.OUTPUT_LIMIT :]
+    except TimeoutError:
+        return f"task: {where} took longer than {timeout:g} s"
+    except (PyswarmError, OSError) as error:
+        return f"task: {where}: {error}"
+    said = " ".join(output.decode(errors="replace").split())[:200]
+    return f"task: {where} exited {code}: {said}" if code else ""
+
+
+async def _no_input() -> AsyncIterator[ExecInput]:
+    return
+    yield ("eof", b"")

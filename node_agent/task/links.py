@@ -1,0 +1,55 @@
+"""`docker run --link`: names and variables by which a container finds another one; pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from node_agent.interfaces import ImageConfig
+from pyswarm.objects import Task
+
+
+def alias_of(link: str) -> str:
+    """Of `CONTAINER:ALIAS`."""
+    return link.rpartition(":")[2].rpartition("/")[2]
+
+
+def address(mine: Task, other: Task) -> str:
+    """Where one task finds another: on a network that both are on; "" if there is none."""
+    networks = {each.network_id for each in mine.networks}
+    shared = [each for each in other.networks if each.network_id in networks]
+    return next((text.partition("/")[0] for each in shared for text in each.addresses), "")
+
+
+def host(link: str, other: Task, address: str) -> str:
+    """The line of /etc/hosts."""
+    names = dict.fromkeys((alias_of(link), other.service_name, other.short_id))
+    return f"{address} {' '.join(names)}"
+
+
+def variables(link: str, mine: Task, other: Task, image: ImageConfig | None, address: str) -> Sequence[str]:
+    """What old images look for: where the other one's ports are, and how it was set up."""
+    alias = alias_of(link)
+    prefix = alias.upper().replace("-", "_")
+    found = [f"{prefix}_NAME=/{mine.service_name}/{alias}"]
+    ports = dict.fromkeys(
+        (
+            *(f"{port.target_port}/{port.protocol}" for port in other.endpoint.ports),
+            *(image.exposed_ports if image is not None else ()),
+        )
+    )
+    for number, text in enumerate(sorted(ports, key=lambda text: int(text.partition("/")[0]))):
+        port, _, protocol = text.partition("/")
+        protocol = protocol or "tcp"
+        whole, name = f"{protocol}://{address}:{port}", f"{prefix}_PORT_{port}_{protocol.upper()}"
+        found += [f"{prefix}_PORT={whole}"] if not number else []
+        found += [
+            f"{name}={whole}",
+            f"{name}_ADDR={address}",
+            f"{name}_PORT={port}",
+            f"{name}_PROTO={protocol}",
+        ]
+    own = (*(image.env if image is not None else ()), *other.spec.container.env)
+    return [
+        *found,
+        *(f"{prefix}_ENV_{each}" for each in own if "=" in each and not each.startswith(("HOME=", "PATH="))),
+    ]

@@ -1,0 +1,185 @@
+"""What a container is made from: its image, root, mounts, names and network, and what it shares with others."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from node_agent.interfaces import BindMount, ImageConfig, Launch, shared_memory
+from node_agent.task import links
+from node_agent.task.context import NodeContext
+from pyswarm.concurrency import both
+from pyswarm.errors import Invalid
+from pyswarm.objects import Node, Task
+from pyswarm.specs import ContainerSpec, GenericResource
+from pyswarm.validation.templating import expand_container
+
+if TYPE_CHECKING:
+    from node_agent.task.supervisor import Supervisor
+
+JOINING = ("service:", "container:")
+"""How a mode begins that shares another container's namespace."""
+
+
+class Preparation:
+    """Of one task."""
+
+    def __init__(self, context: NodeContext) -> None:
+        self._context = context
+        self._dependencies = context.dependencies
+        self.lender: Supervisor | None = None
+        """Of the task whose network this one shares."""
+
+    def asked(self, task: Task) -> tuple[Task, Sequence[str]]:
+        """The task with its templates filled in and its links resolved, and variables for them. Raises Invalid for what
+        this agent cannot do."""
+        spec = expand_container(task, self._context.node)
+        task, variables = replace(task, spec=replace(task.spec, container=spec)), ()
+        if task.layer:
+            task, variables = self.linked(task)
+        refuse_unsupported(replace(task.spec.container, links=()) if task.layer else task.spec.container)
+        return task, variables
+
+    def linked(self, task: Task) -> tuple[Task, Sequence[str]]:
+        """On the usual network, where containers have no names: with those of the containers that it is linked to, as
+        they are now, and the variables that tell of them. Elsewhere the resolver knows the links."""
+        if not task.spec.container.links or not self._on_usual_network(task):
+            return task, ()
+        spec, hosts, variables = task.spec.container, list[str](), list[str]()
+        for link in spec.links:
+            other = self._dependencies.owner(f"container:{link.partition(':')[0]}")
+            address = links.address(task, other.task)
+            hosts.append(links.host(link, other.task, address))
+            variables += links.variables(link, task, other.task, other.image, address)
+        return replace(
+            task, spec=replace(task.spec, container=replace(spec, hosts=(*spec.hosts, *hosts)))
+        ), variables
+
+    def _on_usual_network(self, task: Task) -> bool:
+        known = self._dependencies.tables.networks
+        return all(known[each.network_id].network.spec.name == "bridge" for each in task.networks)
+
+    def begun_on(self, task: Task) -> ContainerSpec:
+        """With the image that the container's files lie on, should they be there: its name may mean another by now."""
+        spec = task.spec.container
+        known = self._context.storage.layer_image(task.layer) if task.layer else ""
+        return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec
+
+    async def with_image_mounts(self, task: Task, use: Callable[[str], None]) -> Task:
+        """Mounts of type `image` as read-only binds of the image's mount; `use` hears each image's id."""
+        spec, images = task.spec.container, self._context.images
+        if not any(mount.type == "image" for mount in spec.mounts):
+            return task
+        mounts = list(spec.mounts)
+        for number, mount in enumerate(mounts):
+            if mount.type == "image":
+                image = await images.ensure(mount.source, "", task.spec.registry_auth)
+                use(image.id)
+                source = await images.mount(image)
+                mounts[number] = replace(
+                    mount, type="bind", source=str(source), read_only=True, bind_create_host_path=False
+                )
+        return replace(task, spec=replace(task.spec, container=replace(spec, mounts=tuple(mounts))))
+
+    async def launch(self, task: Task, image: ImageConfig, variables: Sequence[str]) -> Launch:
+        """With its root and its network made."""
+        context = self._context
+        (root, mounts), (netns_of, network_mounts) = await both(
+            self._root(task, image), self._namespace(task)
+        )
+        user, home = await context.storage.resolve_user(task, image, root)
+        return Launch(
+            task=task,
+            image=image,
+            rootfs=root,
+            mounts=_merge_mounts(mounts, network_mounts, read_only=task.spec.container.read_only),
+            netns=context.paths.netns(netns_of) if netns_of else None,
+            hostname=hostname(self._named_like(task), context.node),
+            env=(*generic_resources(task.assigned_generic), *variables),
+            cgroup_parent=context.paths.cgroup_parent,
+            user=user,
+            home=home,
+        )
+
+    def _named_like(self, task: Task) -> Task:
+        """Whose host name it has: on another container's network that one's, as /etc/hostname says."""
+        return self.lender.task if self.lender is not None and not task.spec.container.hostname else task
+
+    async def _root(self, task: Task, image: ImageConfig) -> tuple[Any, Sequence[BindMount]]:
+        lower = await self._context.images.mount(image)
+        told = self._dependencies
+        return await self._context.storage.prepare(
+            task, image, lower, told.secrets, told.configs, told.volumes
+        )
+
+    async def _namespace(self, task: Task) -> tuple[str, Sequence[BindMount]]:
+        """Give the task its network; returns the id of the task whose namespace it uses, "" for the host's, and the
+        files that tell it of the network."""
+        mode = task.spec.container.network_mode
+        if mode.startswith(JOINING):
+            self.lender = self._dependencies.owner(mode)
+        owner = self.lender.task if self.lender is not None else task
+        mounts = await self._context.network.attach(owner)
+        return "" if mode == "host" else owner.id, mounts
+
+    def with_others(self, launch: Launch, spec: ContainerSpec) -> Launch:
+        """With the namespaces of other containers that it shares, as they are now: those may have been restarted."""
+        joined, shared = dict[str, Path](), list[BindMount]()
+        for kind, mode in (("pid", spec.pids_mode), ("ipc", spec.ipc_mode), ("uts", spec.uts_mode)):
+            if mode.startswith(JOINING):
+                owner = self._dependencies.owner(mode)
+                joined[kind] = Path(f"/proc/{owner.status.pid}/ns/{kind}")
+                if kind == "ipc":
+                    shared.append(self._shared_memory(owner.task))
+        return replace(launch, joined=joined, mounts=(*launch.mounts, *shared)) if joined else launch
+
+    def _shared_memory(self, owner: Task) -> BindMount:
+        if owner.spec.container.ipc_mode != "shareable":
+            raise Invalid(
+                f"ipc: {owner.service_name} keeps its shared memory to itself: give it `ipc: shareable`"
+            )
+        return shared_memory(self._context.paths.shm(owner.id))
+
+
+def _merge_mounts(
+    own: Sequence[BindMount], network: Sequence[BindMount], *, read_only: bool
+) -> tuple[BindMount, ...]:
+    """The task's mounts, then hosts, hostname and resolv.conf unless the task brings its own; as writable as its
+    root."""
+    targets = {mount.target for mount in own}
+    more = [mount for mount in network if mount.target not in targets]
+    if read_only:
+        more = [replace(mount, options=(*mount.options, "ro")) for mount in more]
+    return (*own, *more)
+
+
+def hostname(task: Task, node: Node) -> str:
+    """What a container is called: as asked, else its id's beginning; on the host's network the host's."""
+    spec = task.spec.container
+    if spec.hostname:
+        return spec.hostname
+    return node.description.hostname if spec.network_mode == "host" else task.short_id
+
+
+def generic_resources(assigned: Sequence[GenericResource]) -> tuple[str, ...]:
+    """The variables by which a task learns of its generic resources: `DOCKER_RESOURCE_GPU=uuid1,uuid2`."""
+    values: dict[str, list[str]] = {}
+    for resource in assigned:
+        name = f"DOCKER_RESOURCE_{resource.kind.upper()}"
+        values.setdefault(name, []).append(resource.string_value or str(resource.value))
+    return tuple(f"{name}={','.join(values[name])}" for name in sorted(values))
+
+
+def refuse_unsupported(spec: ContainerSpec) -> None:
+    """Invalid for what no part of this agent can do: better a task REJECTED with the reason than a setting
+    ignored."""
+    if spec.volumes_from:
+        raise Invalid("volumes_from is not supported: mount the same named volume in both services")
+    if spec.links:
+        raise Invalid("links is not supported: services on one network reach each other by name")
+    if spec.storage_opt:
+        raise Invalid("storage_opt is not supported: the writable layer has no size limit")
+    if spec.isolation not in ("", "default"):
+        raise Invalid(f"isolation: {spec.isolation} exists on Windows only")

@@ -1,0 +1,589 @@
+"""One task on this node: what walks it through its states, from its acceptance to its end.
+
+A supervisor answers for its task whatever happens: each step (`node_agent.task.lifecycle` says which) succeeds, fails
+the task with the reason, or is broken off by a wish to stop. What it needs is remembered on the tmpfs, so that an agent
+that was killed goes on where it was.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from node_agent.interfaces import Exit, ImageConfig, Launch
+from node_agent.task import hooks, lifecycle
+from node_agent.task import readiness as opening
+from node_agent.task.container_health import ContainerHealth
+from node_agent.task.context import NodeContext
+from node_agent.task.lifecycle import Health, HealthPolicy, Step, Stopping
+from node_agent.task.preparation import JOINING, Preparation
+from pyswarm.concurrency import beside, first_result, unbroken, until_first
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.host.limits import lacking
+from pyswarm.objects import Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.specs import ContainerSpec, Hook, ResourceRequirements
+
+_log = logging.getLogger(__name__)
+
+DEFAULT_GRACE = 10.0
+"""Seconds between the stop signal and SIGKILL (Docker's)."""
+
+_BUSY_PAUSE = 0.01
+"""Seconds between the first two looks at whether a task that is to stop still serves somebody."""
+AS_IT_SAYS = Stopping()
+"""As the container's spec has it."""
+_SLOW_PULL = 0.3
+"""Seconds after which a task that waits for its image says so."""
+
+
+class Supervisor:
+    """One task here. `run` alone changes `status` and `container`, but for a pause."""
+
+    def __init__(
+        self,
+        context: NodeContext,
+        task: Task,
+        status: TaskStatus,
+        *,
+        container: lifecycle.Container = "absent",
+        lost: bool = False,
+        clean: bool = False,
+        reported: bool = False,
+        image_ids: tuple[str, ...] = (),
+        image: ImageConfig | None = None,
+    ) -> None:
+        """`lost`: it had started before this machine (or its tmpfs) went down, and will not run again. `clean`:
+        container and namespace are gone. `reported`: the managers were told of its end."""
+        self.task = task
+        self.status = status
+        self.container: lifecycle.Container = container
+        self.desired = task.desired_state
+        self.removed = False
+        """The task is not assigned any more."""
+        self.reported = reported
+        self.image_ids = image_ids
+        """Ids of the images that it is mounted from: its own, then those mounted as volumes."""
+        self.walk: asyncio.Task[None] | None = None
+        """Where `run` is at work, or was."""
+        self.released = asyncio.Event()
+        """Set when no other node sends to it any more."""
+        self._paths, self._node = context.paths, context.node
+        self._clock, self._options = context.clock, context.options
+        self._runtime, self._images = context.runtime, context.images
+        self._storage, self._network = context.storage, context.network
+        self._records, self._report, self._slots = context.records, context.report, context.slots
+        self._dependencies = context.dependencies
+        self._preparation = Preparation(context)
+        self._lost = lost
+        self._taken_down = clean
+        """Whether container and namespace are gone."""
+        self.image = image
+        """What it runs; None before that is known."""
+        self._launch: Launch | None = None
+        self._changed = asyncio.Event()
+        self._moving = asyncio.Event()
+        """Set while its processes are not frozen."""
+        if not status.paused:
+            self._moving.set()
+        self.health = ContainerHealth(context.runtime, context.clock, task.id)
+        self._work: asyncio.Future[None] | None = None
+        """The step being taken, if it may be broken off by a wish to stop."""
+        self.gone = asyncio.Event()
+        """Set when its container has ended, and with it the network that it may have shared."""
+        self._again = asyncio.Event()
+        """Set when its process is to be started anew."""
+        self._restarting: asyncio.Future[None] | None = None
+        """Who asked for that waits for this."""
+        self._restart_how = AS_IT_SAYS
+        self.how_to_stop = AS_IT_SAYS
+        self.connected = frozenset(each.network_id for each in task.networks)
+        """The networks that it has links to."""
+
+    @property
+    def id(self) -> str:
+        return self.task.id
+
+    @property
+    def grace(self) -> float:
+        """Seconds from the stop signal to SIGKILL, by its spec."""
+        said = self.task.spec.container.stop_grace_period
+        return DEFAULT_GRACE if said is None else said
+
+    @property
+    def stopping(self) -> bool:
+        return lifecycle.stopping(self.desired)
+
+    @property
+    def running(self) -> bool:
+        """Whether its container has started, and has neither ended nor is to end."""
+        return self.container == "started" and not self.stopping and not terminal(self.status.state)
+
+    def notice(self) -> None:
+        """What is wanted may have changed."""
+        self._changed.set()
+        if self.stopping and self._work is not None:
+            self._work.cancel()
+
+    async def run(self) -> None:
+        """Walk the task from where it is to its end, and clear away all but its record."""
+        while (step := self._next_step()) is not Step.CLEAN:
+            try:
+                await self._take(step)
+            except PyswarmError as error:
+                self._fail(str(error))
+            except Exception as error:  # a supervisor answers for its task, whatever happened
+                if lacking(error):
+                    await self._lacks(step, error)
+                    continue
+                _log.exception("task %s: %s failed", self.id, step.value)
+                self._fail(f"agent error in step {step.value}: {error!r}")
+        await self._clean()
+
+    async def _lacks(self, step: Step, error: Exception) -> None:
+        """The machine had no more of something: that is no fault of a container that runs, or is to be stopped, and the
+        step is taken again. One that has not started fails, so that another node may have it."""
+        _log.warning("task %s: %s: the node lacks something: %s", self.id, step.value, error)
+        if self.container == "started":
+            await asyncio.sleep(self._options.lack_pause)
+        else:
+            self._fail(f"task: the node lacks something: {error}")
+
+    def _next_step(self) -> Step:
+        if self._lost and not terminal(self.status.state):
+            return Step.STOP if self.stopping else Step.LOST
+        return lifecycle.next_step(self.desired, self.status.state, self.container, self._launch is not None)
+
+    async def _take(self, step: Step) -> None:
+        if step is Step.ACCEPT:
+            self._set(TaskState.ACCEPTED, message="accepted")
+        elif step is Step.PREPARE:
+            await self._breakable(self._prepare())
+        elif step is Step.HOLD:
+            await self._hold()
+        elif step is Step.START:
+            await self._breakable(self._start())
+        elif step is Step.WATCH:
+            await self._breakable(self._watch())
+        elif step is Step.STOP:
+            await self._stop()
+        else:
+            self._fail("task: the container is gone (the node was restarted)")
+
+    async def _breakable(self, work: Coroutine[Any, Any, None]) -> None:
+        """Take a step that a wish to stop breaks off. A cancellation of the supervisor itself goes on."""
+        async with beside(work) as (step,):
+            self._work = step
+            await until_first(step)
+        self._work = None
+        if not (step.cancelled() and self.stopping):
+            step.result()
+
+    def _set(self, state: TaskState, **changes: Any) -> None:
+        """Change the status, remember it, report it. The state never goes back. An end is reported by
+        `_clean`, when container, namespace and ports are gone; it is remembered here, before the container
+        that knows of it is removed."""
+        goes_on = state == self.status.state and changes.keys() == {"paused"}
+        since = self.status.timestamp if goes_on else self._clock.now()
+        change = replace(self.status, state=state, timestamp=since, **changes)
+        status = lifecycle.advance(self.status, change)
+        self.status = status
+        self._records.save_status(self.id, status)
+        if not terminal(status.state):
+            self._report(TaskStatusUpdate(task_id=self.id, status=status))
+
+    # ------------------------------------------------------------------------------------ prepare
+
+    async def _prepare(self) -> None:
+        self._set(TaskState.PREPARING, message="preparing")
+        task, variables = self._preparation.asked(self.task)
+        image = await self._have_image(self._preparation.begun_on(task), task.spec.registry_auth)
+        self.image = image
+        self.image_ids = (image.id,)
+        self._health_policy()
+        task = await self._preparation.with_image_mounts(task, self._use_image)
+        self._records.save_images(self.id, self.image_ids)
+        async with self._slots:
+            self._launch = await self._preparation.launch(task, image, variables)
+        self._set(TaskState.READY, message="prepared", image_id=image.id)
+
+    def _use_image(self, image_id: str) -> None:
+        self.image_ids = (*self.image_ids, image_id)
+
+    async def _have_image(self, spec: ContainerSpec, auth: str) -> ImageConfig:
+        """Have the image; a pull that takes its time is shown to people."""
+        async with beside(self._images.ensure(spec.image, spec.pull_policy, auth)) as (having,):
+            await until_first(having, timeout=_SLOW_PULL)
+            if not having.done():
+                self._set(TaskState.PREPARING, message=f"pulling image {spec.image}")
+            return await having
+
+    async def _hold(self) -> None:
+        """Wait for the word to start, with the container made: that is most of the work of a start."""
+        if self.container == "absent" and lifecycle.starts_soon(self.task, self._clock.now()):
+            await self._breakable(self._make_ahead())
+        self._changed.clear()
+        if self._next_step() is Step.HOLD:
+            await self._changed.wait()
+
+    def _others_joined(self) -> Launch:
+        assert self._launch is not None
+        return self._preparation.with_others(self._launch, self.task.spec.container)
+
+    async def _make_ahead(self) -> None:
+        try:
+            async with self._slots:
+                self.container = "present"
+                await self._runtime.create(self._others_joined())
+        except PyswarmError as error:
+            self.container = "absent"
+            _log.info("task %s: its container is made when it is to start: %s", self.id, error)
+
+    # ------------------------------------------------------------------------------------ start and watch
+
+    async def _start(self) -> None:
+        assert self._launch is not None
+        self._set(TaskState.STARTING, message="starting")
+        async with self._slots:
+            self.container = "present"
+            ports = await self._network.publish(self._launch.task)
+            pid = await self._runtime.create(self._others_joined())
+            # Within the same turn: at the end of the queue it would wait for all the others to be made.
+            started_at = None if self.task.spec.container.attach_first else await self._let_run()
+        if started_at is None:
+            await self._attached()
+            started_at = await self._let_run()
+        done = (
+            self._health_policy() is None
+            and not self.task.spec.container.post_start
+            and self._readiness() is None
+        )
+        self._set(
+            TaskState.RUNNING if done else TaskState.STARTING,
+            message="started" if done else "starting container",
+            container_id=self.id,
+            pid=pid,
+            ports=tuple(ports),
+            started_at=started_at,
+            running_since=started_at if done else 0.0,
+            health="" if self._health_policy() is None else "starting",
+        )
+
+    async def _let_run(self) -> float:
+        """Start the container's process; the time just before, since which clients ask for its log."""
+        before = self._clock.now()
+        await self._runtime.start(self.id)
+        self.container = "started"
+        return before
+
+    def _readiness(self) -> opening.ReadinessProbe | None:
+        return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
+
+    async def _attached(self) -> None:
+        """Wait for the client that the container is for."""
+        try:
+            async with asyncio.timeout(self._options.attach_timeout):
+                await self._runtime.attached(self.id)
+        except TimeoutError:
+            waited = f"{self._options.attach_timeout:.0f} seconds"
+            raise Unavailable(
+                f"nobody attached to the container within {waited}: it was not started"
+            ) from None
+
+    def _health_policy(self) -> HealthPolicy | None:
+        spec = self.task.spec.container.healthcheck
+        if self.image is None:
+            return lifecycle.health_policy(spec, None)
+        return lifecycle.health_policy(spec, self.image.healthcheck, self.image.shell)
+
+    async def pause(self, paused: bool) -> None:
+        """Freeze the container's processes, or let them go on. Its health is not asked for meanwhile, and a stop lets
+        them go on first. Raises Conflict for what is so already."""
+        if self.status.paused == paused:
+            raise Conflict(f"container {self.task.name} is {'already' if paused else 'not'} paused")
+        await unbroken(self._pause(paused))
+
+    async def _pause(self, paused: bool) -> None:
+        if paused:
+            self._moving.clear()
+        try:
+            await self._runtime.pause(self.id, paused)
+            self._set(self.status.state, paused=paused)
+        finally:
+            if not self.status.paused:
+                self._moving.set()
+
+    async def thaw(self) -> None:
+        """Let the container's processes go on, whether it is known that they are frozen or not."""
+        try:
+            await self.pause(False)
+        except Conflict:
+            with suppress(PyswarmError):
+                await self._runtime.pause(self.id, False)
+
+    async def reconnect(self) -> None:
+        """Follow the managers onto other networks while the container runs."""
+        await self._network.reconnect(self._preparation.linked(self.task)[0])
+        self.connected = frozenset(each.network_id for each in self.task.networks)
+        if self._launch is not None:
+            self._launch = replace(self._launch, task=replace(self._launch.task, networks=self.task.networks))
+
+    async def limit(self, resources: ResourceRequirements) -> None:
+        """Change what the container may use, while it runs. Raises Invalid."""
+        task = replace(self.task, spec=replace(self.task.spec, resources=resources))
+        await self._runtime.limit(task)
+        if self._launch is not None:
+            spec = replace(self._launch.task.spec, resources=resources)
+            self._launch = replace(self._launch, task=replace(self._launch.task, spec=spec))
+
+    async def _thaw(self) -> None:
+        if self.status.paused:
+            await attempt("let it go on", self.id, self.pause(False))
+
+    async def restart(self, how: Stopping = AS_IT_SAYS) -> None:
+        """Stop the container's process and start it anew, in the same container: its writable layer, addresses and
+        ports stay. Raises Unavailable for a task that cannot be started from what is known of it."""
+        if self._launch is None:
+            raise Unavailable(
+                f"task {self.id} was started by a former agent: replace it with `pyswarm service update --force`"
+            )
+        if self._restarting is None:
+            self._restarting = asyncio.get_running_loop().create_future()
+            self._restart_how = how
+            self._again.set()
+        await asyncio.shield(self._restarting)
+
+    async def _restart(self, waiter: asyncio.Future[Exit]) -> None:
+        assert self._launch is not None and self._restarting is not None
+        asked, self._restarting = self._restarting, None
+        self._again.clear()
+        mark = self._paths.restarting(self.id)
+        with suppress(OSError):
+            mark.touch(0o600)
+        try:
+            await self._thaw()
+            await self._pre_stop(waiter)
+            await self._terminate(waiter, self._restart_how)
+            self.container = "present"
+            await self._runtime.delete(self.id)
+            pid = await self._runtime.create(self._others_joined())
+            started_at = await self._let_run()
+            if error := await self._post_start():
+                raise Invalid(error)
+            health = "" if self._health_policy() is None else "starting"
+            self._set(
+                TaskState.RUNNING,
+                message="restarted",
+                pid=pid,
+                started_at=started_at,
+                running_since=self._clock.now(),
+                health=health,
+            )
+            asked.set_result(None)
+        except BaseException as error:
+            asked.set_exception(Unavailable(f"task {self.id} could not be started again: {error}"))
+            asked.exception()  # whoever asked may be gone
+            raise
+        finally:
+            mark.unlink(missing_ok=True)
+
+    async def _watch(self) -> None:
+        """Until the container has ended, by itself or because it is unhealthy, or was started anew."""
+        async with beside(self._runtime.wait(self.id)) as (waiter,), beside(self._kept()) as (keeper,):
+            async with beside(self._again.wait()) as (again,):
+                await until_first(waiter, keeper, again)
+            if not again.cancelled() and not waiter.done() and not keeper.done():
+                keeper.cancel()
+                await unbroken(self._restart(waiter))
+                return
+            if not waiter.done() and (error := await keeper):
+                exit_ = await self._terminate(waiter)
+                self._ended(TaskState.FAILED, error, exit_)
+                return
+            exit_ = await waiter
+        self._ended(lifecycle.exit_state(exit_), lifecycle.exit_error(exit_), exit_)
+
+    def _ended(self, state: TaskState, error: str, exit_: Exit) -> None:
+        self.container = "ended"
+        self._set(
+            state,
+            message="finished" if state == TaskState.COMPLETE else self.status.message,
+            err=error,
+            paused=False,
+            **_exit_fields(exit_, self._clock.now()),
+        )
+
+    async def _kept(self) -> str:
+        """`_keep`, or until a container has ended whose network this one shares: it would go on without any."""
+        mode = self.task.spec.container.network_mode
+        if not mode.startswith(JOINING):
+            return await self._keep()
+        owner = self._preparation.lender or self._dependencies.owner(mode)
+        error = await first_result(self._keep(), owner.gone.wait())
+        return f"task: {owner.task.name} has ended, whose network it shares" if error is None else error
+
+    async def _keep(self) -> str:
+        """Bring a started container up (hooks, first health) and probe it as long as it runs. Returns why
+        it has to be stopped; never returns for a container that is well."""
+        if self.status.state < TaskState.RUNNING and (error := await self._post_start()):
+            return error
+        policy = self._health_policy()
+        if policy is None:
+            if self.status.state < TaskState.RUNNING:
+                if readiness := self._readiness():
+                    await opening.opened(self.status.pid, readiness)
+                self._set(TaskState.RUNNING, message="started", running_since=self._clock.now())
+            await asyncio.Event().wait()
+        assert policy is not None
+        return await self.health.until_unhealthy(policy, self.status, self._moving, self._show_health)
+
+    def _show_health(self, policy: HealthPolicy, health: Health) -> None:
+        """Report what changed: the health, or why it is not there yet."""
+        state, message = self.status.state, self.status.message
+        if health.state == "healthy" and state < TaskState.RUNNING:
+            now = self._clock.now()
+            self._set(TaskState.RUNNING, message="started", health="healthy", running_since=now)
+            return
+        if state < TaskState.RUNNING:
+            message = lifecycle.waiting_message(policy, health)
+        if health.state != self.status.health or message != self.status.message:
+            self._set(state, message=message, health=health.state)
+
+    async def hook(self, hook: Hook, where: str) -> str:
+        """Run a lifecycle command in the container; returns what went wrong, "" for nothing."""
+        return await hooks.run(self._runtime, self.id, hook, where, self._options.hook_timeout)
+
+    async def _post_start(self) -> str:
+        """Run these hooks until one fails; returns what went wrong, "" for nothing."""
+        for number, hook in enumerate(self.task.spec.container.post_start):
+            if error := await self.hook(hook, f"post_start[{number}]"):
+                return error
+        return ""
+
+    async def _pre_stop(self, waiter: asyncio.Future[Exit]) -> None:
+        """Run these hooks while the container lives; one that fails does not keep it from being stopped."""
+        for number, hook in enumerate(self.task.spec.container.pre_stop):
+            if not waiter.done() and (error := await self.hook(hook, f"pre_stop[{number}]")):
+                _log.warning("task %s: %s", self.id, error)
+
+    # ------------------------------------------------------------------------------------ stop
+
+    async def _stop(self) -> None:
+        """Stop the container (drain, pre_stop, signal, grace, SIGKILL) and let go of what it held."""
+        exit_: Exit | None = None
+        if self.container == "started":
+            async with beside(self._runtime.wait(self.id)) as (waiter,):
+                await self._thaw()
+                await self._drain(waiter)
+                await self._pre_stop(waiter)
+                exit_ = await self._terminate(waiter, self.how_to_stop)
+        self.container = "ended" if self.container != "absent" else "absent"
+        fields = _exit_fields(exit_, self._clock.now()) if exit_ else {}
+        self._set(TaskState.SHUTDOWN, message="shutdown", **fields)
+
+    async def _drain(self, waiter: asyncio.Future[Exit]) -> None:
+        """Give other nodes time to stop sending to a task that they may be sending to, and what they have sent
+        time to be answered."""
+        if self.status.state != TaskState.RUNNING or not self._dependencies.tables.reached_from(
+            self.task, besides=self._node.id
+        ):
+            return
+        async with beside(self._quiet()) as (quiet,):
+            await until_first(waiter, quiet, timeout=self._options.drain_delay)
+
+    async def _quiet(self) -> None:
+        """Until nobody sends to the task, and nobody waits for its answer."""
+        await self.released.wait()
+        await asyncio.sleep(self._options.lookup_time)
+        pause = _BUSY_PAUSE
+        while await self._runtime.busy(self.id):
+            await asyncio.sleep(pause)
+            pause = min(2 * pause, 0.1)
+
+    def _not_restarted(self) -> None:
+        """Tell who asked for a restart that came too late."""
+        if self._restarting is not None:
+            self._restarting.set_exception(NotFound(f"task {self.id} has ended"))
+            self._restarting.exception()
+            self._restarting = None
+
+    async def _terminate(self, waiter: asyncio.Future[Exit], how: Stopping = AS_IT_SAYS) -> Exit:
+        """Stop signal, grace period, SIGKILL; the way it ended."""
+        spec = self.task.spec.container
+        signal = how.signal or spec.stop_signal or (self.image.stop_signal if self.image else "") or "SIGTERM"
+        grace = self.grace if how.grace is None else how.grace
+        await self._signal(signal)
+        done, _ = await asyncio.wait((waiter,), timeout=grace if grace >= 0 else None)
+        while not done:
+            await self._signal("SIGKILL")
+            done, _ = await asyncio.wait((waiter,), timeout=5.0)
+        return await waiter
+
+    async def _signal(self, signal: str) -> None:
+        try:
+            await self._runtime.kill(self.id, signal)
+        except NotFound:
+            pass
+        except PyswarmError as error:
+            _log.warning("task %s: cannot send %s: %s", self.id, signal, error)
+
+    async def _take_down(self) -> None:
+        """Remove container and namespace, and with them host ports and addresses: the task's successor may
+        need them, so this comes before the end is reported."""
+        await asyncio.gather(
+            self._insist("delete the container", lambda: self._runtime.delete(self.id)),
+            self._insist("drop the namespace", lambda: self._network.detach(self.id)),
+        )
+
+    async def _insist(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Do what must not keep the task from ending, again as long as the machine lacks something for it."""
+        while True:
+            try:
+                return await work()
+            except Exception as error:  # as in `attempt`
+                if not lacking(error):
+                    return _log.exception("task %s: cannot %s", self.id, what)
+                _log.warning("task %s: cannot %s yet: %s", self.id, what, error)
+            await asyncio.sleep(self._options.lack_pause)
+
+    def _fail(self, error: str) -> None:
+        """A step did not succeed: REJECTED before the start, FAILED after it."""
+        self._set(
+            lifecycle.failure_state(self.status.state),
+            err=error,
+            finished_at=self._clock.now() if self.status.started_at else 0.0,
+        )
+
+    async def _clean(self) -> None:
+        self.gone.set()
+        self._not_restarted()
+        if not self._taken_down:
+            await self._take_down()
+            self._taken_down = True
+        if not self.reported:
+            self.reported = True
+            self._report(TaskStatusUpdate(task_id=self.id, status=self.status))
+        await attempt("release its storage", self.id, self._storage.release(self.id, keep_layer=False))
+        self._launch = None
+        self.image = None
+        if not self.task.layer:  # else its files are still there, and lie on the image's
+            self.image_ids = ()
+
+
+async def attempt(what: str, task_id: str, work: Coroutine[Any, Any, None]) -> None:
+    """Do what must not keep a task from ending; what is left behind is swept later."""
+    try:
+        await work
+    except Exception:  # whatever it is, it must not end the supervisor, and with it the agent
+        _log.exception("task %s: cannot %s", task_id, what)
+
+
+def _exit_fields(exit_: Exit, now: float) -> Mapping[str, Any]:
+    return {
+        "exit_code": exit_.code,
+        "oom_killed": exit_.oom_killed,
+        "finished_at": exit_.finished_at or now,
+    }

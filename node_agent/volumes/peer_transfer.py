@@ -1,0 +1,328 @@
+"""Volumes straight from node to node: a connection of mutual TLS for each pass, while one is expected.
+
+It carries a line that says what is coming, the names that are gone, and tar's archive, whose end is that of the TLS
+session. Threads move the bytes, from pipe to socket and from socket to pipe. Where the nodes do not reach each other,
+the managers pass the pieces on.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import json
+import logging
+import os
+import socket
+import ssl
+import threading
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from io import FileIO
+from pathlib import Path
+
+from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
+from pyswarm.clock import Clock
+from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.transport import pki
+
+log = logging.getLogger(__name__)
+
+REACH = 1.0
+"""Seconds that a connection may take. Nodes that do not reach each other wait for it once in `AGAIN`."""
+AGAIN = 600.0
+MOST = 16
+"""Connections at a time."""
+_BLOCK = 256 * 1024
+_PIPE = 1 << 20
+_SET_PIPE_SIZE = 1031
+"""F_SETPIPE_SZ of fcntl(2)."""
+_MOST_LINE = 4096
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Coming:
+    """A pass that a node is to send."""
+
+    node: str
+    name: str
+    number: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """A node that expects one."""
+
+    node: str
+    at: str
+    """Address and port."""
+
+
+class Direct:
+    """This node's end of such connections."""
+
+    def __init__(self, certs: Path, place: Callable[[], tuple[str, int]], clock: Clock) -> None:
+        """`certs` is the directory of the node's identity; `place` the address and port at which others reach it."""
+        self._certs = certs
+        self._place = place
+        self._clock = clock
+        self._threads = ThreadPoolExecutor(MOST, "volume")
+        self._expected: dict[Coming, asyncio.Future[ssl.SSLSocket]] = {}
+        self._listening = Background()
+        """For as long as a pass is expected."""
+        self._unreached: dict[str, float] = {}
+        """When it was last tried in vain."""
+
+    # ------------------------------------------------------------------------------ the end that gets it
+
+    @asynccontextmanager
+    async def expect(self, coming: Coming) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
+        """The connection over which the pass comes, if it does."""
+        if not self._expected:
+            self._listening.start(self._listen(), "listen for volumes")
+        arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
+        try:
+            yield arrival
+        finally:
+            if self._expected.get(coming) is arrival:  # it may be asked for again
+                del self._expected[coming]
+            if not arrival.cancel():
+                arrival.result().close()
+            if not self._expected:
+                await self._listening.end()
+
+    async def _listen(self) -> None:
+        address, port = self._place()
+        family = socket.AF_INET6 if ":" in address else socket.AF_INET
+        try:
+            listener = socket.create_server((address, port), family=family)
+        except OSError as error:
+            log.warning(
+                "volumes come by way of the managers: nobody can listen on %s: %s", (address, port), error
+            )
+            return
+        with listener:
+            listener.setblocking(False)
+            async with asyncio.TaskGroup() as group:
+                while True:
+                    caller, _ = await asyncio.get_running_loop().sock_accept(listener)
+                    group.create_task(self._greet(caller))
+
+    async def _greet(self, caller: socket.socket) -> None:
+        try:
+            connection, coming = await asyncio.to_thread(self._read_greeting, caller)
+        except (OSError, ValueError, TypeError, LookupError, PyswarmError) as error:
+            log.info("a connection for a volume was refused: %s", error)
+            caller.close()
+            return
+        arrival = self._expected.get(coming)
+        if arrival is None or arrival.done():
+            log.info("nobody waits for %s", coming)
+            connection.close()
+        else:
+            arrival.set_result(connection)
+
+    def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, Coming]:
+        """Whose certificate it is says who sends, not the greeting."""
+        caller.settimeout(REACH * 5)
+        context = self._context(ssl.PROTOCOL_TLS_SERVER)
+        connection = context.wrap_socket(caller, server_side=True, suppress_ragged_eofs=False)
+        try:
+            shown = connection.getpeercert(binary_form=True)
+            assert shown is not None, "a certificate is required"
+            who = pki.identity(ssl.DER_cert_to_PEM_cert(shown))
+            said = json.loads(_line(connection))
+            _outlive(connection)
+            return connection, Coming(node=who.node_id, name=str(said["name"]), number=str(said["number"]))
+        except BaseException:
+            connection.close()
+            raise
+
+    async def take(self, connection: ssl.SSLSocket, receiver: VolumeReceiver) -> None:
+        """Take over the pass that comes. Raises Unavailable when it breaks off, Invalid with tar's reason."""
+        out, into = os.pipe()
+        named = asyncio.Event()
+        loop = asyncio.get_running_loop()
+
+        def move() -> None:
+            with connection, FileIO(into, "w") as archive:
+                _receive_names(connection, receiver.gone)
+                loop.call_soon_threadsafe(named.set)
+                _receive(connection, archive)
+
+        with FileIO(out) as archive:
+            async with _moving(self._threads, move, connection) as moving:
+                await _unless_broken(moving, named.wait())
+                await receiver.remove()
+                await _unless_broken(moving, receiver.extract(archive))
+                await moving
+
+    # ------------------------------------------------------------------------------ the end that has it
+
+    async def reach(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
+        """A connection to a node that expects a pass; None where there is no way."""
+        if self._clock.monotonic() - self._unreached.get(to.at, -AGAIN) < AGAIN:
+            return None
+        try:
+            return await asyncio.to_thread(self._connect, to, name, number)
+        except (OSError, ValueError) as error:
+            log.info("volume %s goes by way of the managers: %s: %s", name, to.at, error)
+            self._unreached[to.at] = self._clock.monotonic()
+            return None
+
+    def _connect(self, to: Target, name: str, number: str) -> ssl.SSLSocket:
+        address, _, port = to.at.rpartition(":")
+        context = self._context(ssl.PROTOCOL_TLS_CLIENT)
+        with _call(address.strip("[]"), int(port)) as caller:
+            caller.settimeout(REACH * 5)
+            connection = context.wrap_socket(caller, server_hostname=to.node)
+        try:
+            connection.sendall(json.dumps({"name": name, "number": number}).encode() + b"\n")
+            _outlive(connection)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, made: Pass) -> None:
+        """Send a pass. Raises Unavailable when the other end does not take it: that one knows why."""
+        out, into = os.pipe()
+        whole = threading.Event()
+
+        def move() -> None:
+            with connection, FileIO(out) as archive:
+                _send_names(connection, made.gone)
+                _send(connection, archive)
+                if whole.is_set():
+                    connection.unwrap()
+
+        with FileIO(into, "w") as archive:
+            async with _moving(self._threads, move, connection) as moving:
+                await _unless_broken(moving, sender.write(made, archive))
+                whole.set()
+                archive.close()
+                await moving
+
+    def _context(self, side: int) -> ssl.SSLContext:
+        """The identity is read anew for each connection: it may have been renewed."""
+        context = ssl.SSLContext(side)
+        context.minimum_version = ssl.TLSVersion.TLSv1_3
+        context.verify_mode = ssl.CERT_REQUIRED
+        context.load_cert_chain(self._certs / "node.pem", self._certs / "node.key")
+        context.load_verify_locations(self._certs / "ca.pem")
+        return context
+
+
+@asynccontextmanager
+async def _moving(
+    threads: Executor, work: Callable[[], None], connection: ssl.SSLSocket
+) -> AsyncGenerator[asyncio.Future[None]]:
+    """A thread that has the connection, and closes it. When the block is left before it has ended the connection is
+    cut, which ends it."""
+    moving = asyncio.get_running_loop().run_in_executor(threads, _told, work)
+    try:
+        yield moving
+    finally:
+        if not moving.done():
+            with suppress(OSError):
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)  # its own would go on without TLS
+        moving.add_done_callback(lambda done: done.cancelled() or done.exception())
+
+
+async def _unless_broken(moving: asyncio.Future[None], work: Awaitable[object]) -> None:
+    """Do it while a connection's bytes are moving. Raises Unavailable at once when that breaks off."""
+    async with beside(work) as (doing,):
+        await until_first(doing, moving)
+        if moving.done():
+            await moving
+        await doing
+
+
+def _told(work: Callable[[], None]) -> None:
+    try:
+        work()
+    except (OSError, ValueError) as error:
+        raise Unavailable(f"the connection between the nodes broke off: {error}") from None
+
+
+def _call(address: str, port: int) -> socket.socket:
+    """The other node may be about to listen."""
+    end = time.monotonic() + REACH
+    while True:
+        try:
+            return socket.create_connection((address, port), REACH)
+        except ConnectionRefusedError:
+            if time.monotonic() > end:
+                raise
+            time.sleep(0.02)
+
+
+def _outlive(caller: socket.socket) -> None:
+    """Wait for the other end as long as its machine lives: it may have much to do before it says something."""
+    caller.settimeout(None)
+    caller.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 10)
+    caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5)
+    caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 4)
+    caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 30_000)
+
+
+def _line(connection: ssl.SSLSocket) -> bytes:
+    """What comes before the next line feed."""
+    found = b""
+    while len(found) < _MOST_LINE:
+        byte = connection.recv(1)
+        if byte in (b"", b"\n"):
+            return found
+        found += byte
+    raise ValueError("the line is too long")
+
+
+def _send_names(connection: ssl.SSLSocket, gone: Path | None) -> None:
+    if gone is None:
+        connection.sendall(b"0\n")
+        return
+    with gone.open("rb") as names:
+        connection.sendall(b"%d\n" % os.fstat(names.fileno()).st_size)
+        while data := names.read(_BLOCK):
+            connection.sendall(data)
+
+
+def _receive_names(connection: ssl.SSLSocket, gone: Path) -> None:
+    left = int(_line(connection))
+    with gone.open("wb") as names:
+        while left:
+            data = connection.recv(min(left, _BLOCK))
+            if not data:
+                raise ConnectionError("it ended early")
+            names.write(data)
+            left -= len(data)
+
+
+def _send(connection: ssl.SSLSocket, archive: FileIO) -> None:
+    fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
+    block = memoryview(bytearray(_PIPE))
+    while count := archive.readinto(block):
+        connection.sendall(block[:count])
+
+
+def _receive(connection: ssl.SSLSocket, archive: FileIO) -> None:
+    """Up to the end that the other one tells. tar gets whole blocks, though TLS brings 16 KiB at a time."""
+    fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
+    block = memoryview(bytearray(_BLOCK))
+    held = 0
+    while count := connection.recv_into(block[held:]):
+        held += count
+        if held == len(block):
+            _write(archive, block)
+            held = 0
+    _write(archive, block[:held])
+    connection.unwrap()
+
+
+def _write(archive: FileIO, data: memoryview) -> None:
+    while data:
+        data = data[archive.write(data) or 0 :]

@@ -1,0 +1,1 @@
+"""Docker's conventions: filters, labels, names, time formats and Go templates."""

@@ -1,0 +1,151 @@
+"""What templates work on, and how Go prints it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from pyswarm.docker.time_parsing import duration_text as duration_text
+from pyswarm.errors import Invalid
+
+# Values of templates are whatever JSON can hold, and callables: nothing narrower than Any describes them.
+Value = Any
+
+
+class TemplateError(Invalid):
+    """The template is malformed, or asks for something that the data does not have. Go's message."""
+
+
+class Struct(dict[str, Value]):
+    """A Go struct: a fixed set of fields. `zero` are fields that JSON omits while they are empty."""
+
+    __slots__ = ("go_type", "zero")
+
+    def __init__(
+        self,
+        fields: Mapping[str, Value] | None = None,
+        zero: Mapping[str, Value] | None = None,
+        go_type: str = "struct",
+    ) -> None:
+        super().__init__(fields or {})
+        self.zero: Mapping[str, Value] = zero or {}
+        self.go_type = go_type
+
+
+class Row(Struct):
+    """A struct that marshals itself through Go's encoder: its JSON has `<`, `>` and `&` escaped. Docker's rows
+    of `ls` are such."""
+
+    __slots__ = ()
+
+
+class Time(str):
+    """An RFC 3339 time in UTC: itself in JSON, `2026-01-02 03:04:05 +0000 UTC` when printed."""
+
+    __slots__ = ()
+
+    def shown(self) -> str:
+        stamp = self.rstrip("Z").replace("T", " ")
+        if "." in stamp:
+            stamp = stamp.rstrip("0").rstrip(".")
+        return stamp + " +0000 UTC"
+
+
+class Duration(int):
+    """Nanoseconds: a number in JSON, `1m30s` when printed."""
+
+    def shown(self) -> str:
+        return duration_text(int(self))
+
+
+class _NoValue:
+    """Go's invalid reflect.Value: what a missing key of a map gives."""
+
+    def __repr__(self) -> str:
+        return "<no value>"
+
+
+NO_VALUE = _NoValue()
+
+
+def pairs(value: Mapping[str, Value]) -> list[tuple[str, Value]]:
+    return [(str(key), value[key]) for key in sorted(value, key=str)]
+
+
+def truth(value: Value) -> bool:
+    """Go's truth: not false, zero, nil or empty; structs are always true."""
+    if isinstance(value, Struct):
+        return True
+    return value is not NO_VALUE and bool(value)
+
+
+def printed(value: Value) -> str:
+    """A value as Go's fmt.Print prints it (`%v`)."""
+    if value is NO_VALUE or value is None:
+        return "<no value>" if value is NO_VALUE else "<nil>"
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, (Time, Duration)):
+        return value.shown()
+    if isinstance(value, str):
+        return str(value)
+    if isinstance(value, float):
+        return _float(value)
+    if isinstance(value, Struct):
+        return "{" + " ".join(printed(each) for each in value.values() if not callable(each)) + "}"
+    if isinstance(value, Mapping):
+        items = pairs(value)
+        return "map[" + " ".join(f"{key}:{printed(each)}" for key, each in items) + "]"
+    if isinstance(value, (list, tuple)):
+        return "[" + " ".join(printed(each) for each in value) + "]"
+    return str(value)
+
+
+def _float(value: float) -> str:
+    """Go's %v of a float64: the shortest digits, an exponent below 1e-4 and from 1e21."""
+    if value != value or value in (float("inf"), float("-inf")):
+        return {"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"}[str(value)]
+    if value and not 1e-4 <= abs(value) < 1e21:
+        return re.sub(r"e([+-])(\d)$", r"e\g<1>0\2", repr(value).replace(".0e", "e"))
+    text = format(value, "f") if "e" in repr(value) else repr(value)
+    return text.rstrip("0").rstrip(".") if "." in text else text
+
+
+def to_json(value: Value, indent: int | None = None) -> str:
+    """JSON as Go's encoder writes it without HTML escapes: maps by sorted key, structs in field order."""
+    separators = (",", ": ") if indent else (",", ":")
+    import json
+
+    text = json.dumps(_sorted(value), ensure_ascii=False, indent=indent, separators=separators)
+    if isinstance(value, Row):
+        return text.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e")
+    return text
+
+
+def _sorted(value: Value) -> Value:
+    if isinstance(value, Struct):
+        return {key: _sorted(each) for key, each in value.items() if not callable(each)}
+    if isinstance(value, Mapping):
+        return {str(key): _sorted(value[key]) for key in sorted(value, key=str)}
+    if isinstance(value, (list, tuple)):
+        return [_sorted(each) for each in value]
+    return None if value is NO_VALUE else value
+
+
+def go_type_of(value: Value) -> str:
+    if isinstance(value, bool):
+        return "bool"
+    if isinstance(value, Time):
+        return "time.Time"
+    if isinstance(value, str):
+        return "string"
+    if isinstance(value, int):
+        return "int"
+    if isinstance(value, float):
+        return "float64"
+    if isinstance(value, (list, tuple)):
+        return "[]string" if all(isinstance(each, str) for each in value) else "[]interface {}"
+    if isinstance(value, Struct):
+        return value.go_type
+    return "map[string]interface {}" if isinstance(value, Mapping) else "interface {}"

@@ -1,0 +1,59 @@
+"""Names of objects: one for what was given none, the nearest to one that is misspelt, and filters by them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pyswarm.clock import IdSource
+from pyswarm.docker import safe_regex
+
+_LEFT = (
+    "calm",
+    "brave",
+    "quick",
+    "bright",
+    "gentle",
+    "keen",
+    "merry",
+    "proud",
+    "sharp",
+    "warm",
+    "wise",
+    "bold",
+)
+_RIGHT = (
+    "otter",
+    "heron",
+    "maple",
+    "comet",
+    "cedar",
+    "raven",
+    "tulip",
+    "delta",
+    "ember",
+    "lotus",
+    "robin",
+    "fjord",
+)
+
+
+def random_name(ids: IdSource) -> str:
+    """Two words, as docker does, and a number."""
+    number = int(ids.new_id(), 36)
+    return f"{_LEFT[number % 12]}_{_RIGHT[number // 12 % 12]}_{number // 144 % 10000:04d}"
+
+
+def did_you_mean(word: str, names: Iterable[str]) -> str:
+    """` (did you mean shop_web?)`, for a name that is misspelt, or lacks its stack's; "" where none is like it."""
+    import difflib
+
+    known = list(names)
+    found = [name for name in known if name.endswith(f"_{word}")] or difflib.get_close_matches(
+        word, known, n=1
+    )
+    return f" (did you mean {found[0]}?)" if found else ""
+
+
+def part_of(wanted: str, name: str) -> bool:
+    """For filters by name, which are regular expressions."""
+    return wanted == name or safe_regex.found(wanted, name)

@@ -1,0 +1,1 @@
+"""Image references, registry access and Dockerfile parsing, shared by clients and nodes."""

@@ -1,0 +1,1 @@
+"""Container logs in transit: batches, line formatting and resume positions."""

@@ -1,0 +1,84 @@
+"""Whose logs are meant by a name, and their lines as people read them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from pyswarm.api import LogMessage
+from pyswarm.clock import rfc3339_nanos
+from pyswarm.docker import human
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import Service, Task
+from pyswarm.specs import STACK_LABEL, TaskSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+class Prefix:
+    """What stands before each line: `web.1.<task>@node    | `, the bars under each other."""
+
+    def __init__(self, nodes: dict[str, str], resolve: bool, task_ids: bool, full: bool, slots: int) -> None:
+        self._nodes = nodes
+        self._resolve = resolve
+        self._task_ids = task_ids
+        self._full = full
+        self._width = len(str(slots))
+
+    def of(self, message: LogMessage) -> str:
+        service = message.service_name if self._resolve and message.service_name else message.service_id
+        slot = str(message.slot) if message.slot else human.short(message.node_id, self._full)
+        name = f"{service}.{slot}"
+        if self._task_ids:
+            name += f".{human.short(message.task_id, self._full)}"
+        node = self._nodes.get(message.node_id, message.node_id) if self._resolve else message.node_id
+        padding = " " * max(0, self._width - len(slot)) if message.slot else ""
+        return f"{name}@{node}{padding}    | "
+
+
+def lines(message: LogMessage, prefix: str, timestamps: bool, details: str = "") -> list[bytes]:
+    """The message as lines to write, each with its time and prefix."""
+    stamp = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
+    head = f"{stamp}{details}{prefix}".encode()
+    return [head + line + b"\n" for line in message.data.removesuffix(b"\n").split(b"\n")]
+
+
+async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], list[Task]]:
+    """The services and tasks that are meant; a stack's name means its services. Raises Conflict where there are no
+    logs."""
+    services: list[Service] = []
+    tasks: list[Task] = []
+    for name in names:
+        stack = await client.services([("label", f"{STACK_LABEL}={name}")])
+        if stack:
+            services += [each for each in stack if not _silent(each.spec.task)]
+            continue
+        service, task = await find(client, name)
+        if _silent(service.spec.task if service else task.spec if task else None):
+            raise Conflict(f"{name}: configured logging driver does not support reading: it is none")
+        services += [service] if service else []
+        tasks += [task] if task else []
+    return services, tasks
+
+
+def _silent(spec: TaskSpec | None) -> bool:
+    return spec is not None and spec.log_driver is not None and spec.log_driver.name == "none"
+
+
+async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:
+    """The service of that name, or else the task. Raises NotFound naming both kinds."""
+    try:
+        return await client.get(Service, name), None
+    except NotFound:
+        pass
+    try:
+        return None, await client.get(Task, name)
+    except NotFound:
+        raise NotFound(f"no such task or service: {name}{await near(client, name)}") from None
+
+
+async def near(client: Client, name: str) -> str:
+    """` (did you mean web?)`, of the services' names; "" where none is like it."""
+    return did_you_mean(name, [each.spec.name for each in await client.services()])

@@ -1,0 +1,1 @@
+"""Client-side helpers for node commands, terminal sessions and change notifications."""

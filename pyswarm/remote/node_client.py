@@ -1,0 +1,161 @@
+"""Requests to a node's agent (images, volumes, disk use), and which node they go to."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from contextlib import aclosing, suppress
+from typing import TYPE_CHECKING, Any, overload
+
+from google.protobuf.message import DecodeError
+
+from pyswarm.api import NodeCommand, NodeReply
+from pyswarm.api.node_commands import Answer, AwaitRemoval, NodeRequest
+from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
+from pyswarm.objects import Node, NodeState, Task
+from pyswarm.transport import wire
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+CHUNK = 256 * 1024
+"""Bytes per message of an archive."""
+
+Say = Callable[[str], None]
+
+
+def _silent(text: str) -> None:
+    del text
+
+
+@overload
+async def ask(
+    client: Client,
+    verb: NodeRequest[Answer],
+    args: None = None,
+    *,
+    node: str = "",
+    data: AsyncIterator[bytes] | None = None,
+    say: Say = _silent,
+) -> Answer: ...
+@overload
+async def ask(
+    client: Client,
+    verb: str,
+    args: Mapping[str, Any],
+    *,
+    node: str = "",
+    data: AsyncIterator[bytes] | None = None,
+    say: Say = _silent,
+) -> Any: ...
+async def ask(
+    client: Client,
+    verb: NodeRequest[Any] | str,
+    args: Mapping[str, Any] | None = None,
+    *,
+    node: str = "",
+    data: AsyncIterator[bytes] | None = None,
+    say: Say = _silent,
+) -> Any:
+    """What a node's agent answers to a command of `pyswarm.api.node_commands`, or to a verb with its arguments. `node`
+    is a node's id, "" the one of the manager that is asked; `data` follows the request; `say` gets the lines of
+    progress. Raises the error that the agent raised."""
+    async with aclosing(_replies(client, _command(node, verb, args, eof=data is None), data)) as replies:
+        async for reply in replies:
+            if reply.kind == "progress":
+                say(reply.text)
+            elif reply.kind == "result":
+                return json.loads(reply.text)
+    raise AssertionError("there is a result, or an error")
+
+
+async def removal(client: Client, tasks: Iterable[Task]) -> None:
+    """Returns when nothing is left of tasks that the managers have removed: what their containers used can go, too.
+    Not for nodes that do not answer."""
+    by_node: dict[str, list[str]] = {}
+    for task in tasks:
+        by_node.setdefault(task.node_id, []).append(task.id)
+
+    async def on(node: str, ids: list[str]) -> None:
+        with suppress(PyswarmError):
+            await ask(client, AwaitRemoval(tasks=tuple(sorted(ids))), node=node)
+
+    await asyncio.gather(*(on(node, ids) for node, ids in by_node.items() if node))
+
+
+async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> AsyncGenerator[bytes]:
+    """The data that a node's agent answers with. Raises the error that the agent raised."""
+    async with aclosing(_data(client, _command(node, asked))) as data:
+        async for piece in data:
+            yield piece
+
+
+async def receive(
+    client: Client, verb: str, args: dict[str, Any], write: Callable[[bytes], object], *, node: str = ""
+) -> None:
+    """Write the data that a node's agent answers with, piece by piece. Raises the error that the agent raised."""
+    async with aclosing(_data(client, _command(node, verb, args))) as data:
+        async for piece in data:
+            write(piece)
+
+
+async def _data(client: Client, command: NodeCommand) -> AsyncGenerator[bytes]:
+    async with aclosing(_replies(client, command)) as replies:
+        async for reply in replies:
+            if reply.kind == "data":
+                yield reply.data
+
+
+def _command(
+    node: str, asked: NodeRequest[Any] | str, args: Mapping[str, Any] | None = None, *, eof: bool = True
+) -> NodeCommand:
+    if isinstance(asked, str):
+        return NodeCommand(node=node, verb=asked, args=json.dumps(args), eof=eof)
+    return asked.command(node, eof=eof)
+
+
+async def _replies(
+    client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
+) -> AsyncGenerator[NodeReply]:
+    """Up to the result. Raises the error that came in its place."""
+
+    async def inputs() -> AsyncIterator[NodeCommand]:
+        yield command
+        if data is not None:
+            async for piece in data:
+                yield NodeCommand(data=piece)
+            yield NodeCommand(eof=True)
+
+    async with aclosing(client.command(inputs())) as replies:
+        async for reply in replies:
+            if reply.kind == "error":
+                raise named(reply.error_class, reply.text)
+            yield reply
+            if reply.kind == "result":
+                return
+    raise Unavailable(f"the node's agent ended without an answer to {command.verb}")
+
+
+def packed(container: Task) -> str:
+    """A container made by hand, as the argument of a command: its next run, called by the container's id."""
+    return base64.b64encode(wire.to_bytes(container)).decode()
+
+
+def unpacked(text: str) -> Task:
+    """The counterpart of `packed`. Raises Invalid."""
+    try:
+        return wire.from_bytes(Task, base64.b64decode(text))
+    except (ValueError, DecodeError):
+        raise Invalid("container: this is no task") from None
+
+
+async def chosen(client: Client, name: str) -> str:
+    """The id of the node called `name`; "" for the manager's own when no name is given."""
+    return (await client.get(Node, name)).id if name else ""
+
+
+async def ready(client: Client) -> list[Node]:
+    """All nodes that answer."""
+    return [node for node in await client.nodes() if node.status.state == NodeState.READY]

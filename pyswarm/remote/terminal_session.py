@@ -1,0 +1,94 @@
+"""A person at a process of a container: what they type, what it says, and the size of the terminal between them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Protocol
+
+from pyswarm.api import ExecInputMessage, ExecStart
+from pyswarm.client import Client
+from pyswarm.concurrency import beside
+from pyswarm.errors import Conflict, NotFound
+from pyswarm.objects import Service, Task, TaskState
+from pyswarm.remote.detach_keys import Keys
+from pyswarm.status.container_state import state
+
+
+class Person(Protocol):
+    """Who is joined to a process."""
+
+    async def write(self, stream: str, data: bytes) -> None: ...
+
+    async def read(self) -> bytes:
+        """What was typed; b"" at its end."""
+        ...
+
+
+class Session:
+    """What joins the two."""
+
+    def __init__(self) -> None:
+        self._inputs: asyncio.Queue[ExecInputMessage] = asyncio.Queue(64)
+        self._size = (0, 0)
+        self._begun = False
+
+    async def resize(self, rows: int, cols: int) -> None:
+        """A new size; before the process is there, the one that it starts with."""
+        self._size = (rows, cols)
+        if self._begun:
+            await self._inputs.put(ExecInputMessage(kind="resize", data=f"{rows}x{cols}".encode()))
+
+    async def talk(self, manager: Client, start: ExecStart, connection: Person, keys: Keys | None) -> int:
+        """Join the connection to what `start` asks for, until that ends; its exit code. When the `keys` are typed the
+        process is left to itself, and the code is 0."""
+        feeding = [self._feed(connection, keys)] if start.stdin else []
+        try:
+            async with beside(*feeding), aclosing(manager.exec(self._messages(start))) as messages:
+                async for message in messages:
+                    if message.kind == "exit":
+                        return int(message.data or b"0")
+                    await connection.write(message.kind, message.data)
+            return 0
+        finally:
+            self._begun = False
+
+    async def _messages(self, start: ExecStart) -> AsyncIterator[ExecInputMessage]:
+        self._begun = True
+        rows, cols = self._size
+        sized = replace(start, rows=rows or start.rows, cols=cols or start.cols)
+        yield ExecInputMessage(start=sized, kind="start")
+        while True:
+            yield await self._inputs.get()
+
+    async def _feed(self, connection: Person, keys: Keys | None) -> None:
+        while data := await connection.read():
+            data = keys.passed(data) if keys is not None else data
+            if data:
+                await self._inputs.put(ExecInputMessage(kind="stdin", data=data))
+            if keys is not None and keys.complete:
+                await self._inputs.put(ExecInputMessage(kind="detach"))
+                return
+        await self._inputs.put(ExecInputMessage(kind="eof"))
+
+
+async def running_task(client: Client, name: str) -> Task:
+    """The task by id or name, or the first one of a service, whose container runs, be it healthy yet or not. Raises
+    NotFound, Conflict."""
+    try:
+        task = await client.get(Task, name)
+    except NotFound:
+        try:
+            service = await client.get(Service, name)
+        except NotFound:
+            raise NotFound(f"no such task or service: {name}") from None
+        tasks = await client.tasks([("service", service.id), ("desired-state", "running")])
+        running = [each for each in tasks if state(each) in ("running", "paused")]
+        if not running:
+            raise Conflict(f"service {name} has no running task") from None
+        return min(running, key=lambda each: (each.status.state != TaskState.RUNNING, each.slot, each.id))
+    if state(task) not in ("running", "paused"):
+        raise Conflict(f"task {name} is not running: it is {task.status.state.name.lower()}")
+    return task

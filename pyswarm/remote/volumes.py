@@ -1,0 +1,181 @@
+"""The copies that nodes have of named volumes, as their agents tell."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from pyswarm.api.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume, VolumeCopies
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.docker.pruning import Chosen
+from pyswarm.docker.time_parsing import parse_rfc3339
+from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.remote import node_client
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+AT_ONCE = 32
+"""Nodes that are asked at a time."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Copy:
+    """What one node has of a volume."""
+
+    volume: str
+    node: Node
+    size: int | None = None
+    """Bytes on its disk; None where that is not known (yet)."""
+    writer: str = ""
+    """The task that had it last to write to: `shop_db.1`."""
+    written_at: float = 0.0
+    copied_at: float = 0.0
+    """The moment that it is of, if it is a mere copy of what another node has."""
+    open: bool = False
+    """Whether the writer has it still."""
+
+    def use(self, volume: Volume) -> str:
+        """What it is to the volume, in a word or three; "" where it is what tasks find."""
+        if self.node.status.state != NodeState.READY:
+            return "does not answer"
+        if volume.node_id in ("", self.node.id):
+            return ""
+        if not self.copied_at:
+            return "not in use"
+        kept = volume.spec.copies > 1 and any(each.node_id == self.node.id for each in volume.copies)
+        return "copy" if kept else "former copy"
+
+
+async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Copy]:
+    """The copies of these volumes, or of all with a name, on the nodes that answer; by volume and node."""
+    turns = asyncio.Semaphore(AT_ONCE)
+
+    async def of(node: Node) -> Sequence[Copy]:
+        async with turns:
+            try:
+                rows = await node_client.ask(client, VolumeCopies(names=tuple(sorted(names))), node=node.id)
+            except PyswarmError:  # it is older, or has just gone
+                return ()
+        return [_copy(node, row) for row in rows]
+
+    found = await asyncio.gather(*map(of, await node_client.ready(client)))
+    return sorted((c for some in found for c in some), key=lambda c: (c.volume, c.node.description.hostname))
+
+
+async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy]:
+    """What the nodes tell, and the homes that do not answer."""
+    if not volumes:
+        return ()
+    copies = await copies_of(client, [each.spec.name for each in volumes])
+    away = {node.id: node for node in await client.nodes() if node.status.state != NodeState.READY}
+    lost = [Copy(volume=v.spec.name, node=away[v.node_id]) for v in volumes if v.node_id in away]
+    return [*lost, *copies]
+
+
+def _copy(node: Node, row: Mapping[str, Any]) -> Copy:
+    return Copy(
+        volume=str(row.get("Name", "")),
+        node=node,
+        size=row.get("Size"),
+        writer=str(row.get("Writer") or ""),
+        written_at=parse_rfc3339(row["WrittenAt"]) if row.get("WrittenAt") else 0.0,
+        open=bool(row.get("Open")),
+        copied_at=parse_rfc3339(row["CopiedAt"]) if row.get("CopiedAt") else 0.0,
+    )
+
+
+async def arrived(client: Client, volume: Volume, say: Callable[[str], object] = str) -> None:
+    """Wait for the move or restore that the volume has just begun, and `say` each phase. Raises Conflict when that has
+    come to nothing, or something else has taken its place."""
+    asked, now, phase = volume.move, volume, ""
+    if asked is None:
+        return
+    while now.move is not None and now.move.since == asked.since:
+        if now.move.phase != phase:
+            say(phase := now.move.phase)
+        await client.news(("type", "volume"))
+        now = await client.get(Volume, now.id)
+    if now.trouble or now.move is not None or now.node_id != asked.to or now.started_from:
+        name = f"volume {now.spec.name}"
+        why = (
+            now.trouble.removeprefix(f"{name}: ")
+            or f"something came between: see pyswarm why {now.spec.name}"
+        )
+        raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'is where it was'}: {why}")
+
+
+async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
+    """Remove a volume, its record and every copy; returns what the copies were. Raises Conflict while a service needs
+    it, and without `force` when the node that has its data does not answer."""
+    if volume.node_id and not force:
+        await refuse_away(client, volume)
+    await client.remove("volume", volume.id, force=force)
+    return await remove_copies(client, volume.spec.name)
+
+
+async def refuse_away(client: Client, volume: Volume) -> None:
+    home = next((node for node in await client.nodes() if node.id == volume.node_id), None)
+    if home is not None and home.status.state != NodeState.READY:
+        raise Conflict(
+            f"volume {volume.spec.name} is on node {home.description.hostname}, which does not answer: wait for it, or "
+            "remove the volume with --force, and what is on that node stays there"
+        )
+
+
+async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
+    """Remove what the nodes that answer have under this name."""
+    removed: list[Copy] = []
+    for node in await node_client.ready(client):
+        try:
+            row = await node_client.ask(client, RemoveVolume(name=name, force=True), node=node.id)
+        except NotFound:
+            continue
+        removed.append(_copy(node, {**(row or {}), "Name": name}))
+    return removed
+
+
+async def mounted(client: Client) -> set[str]:
+    """Names of the volumes that services and containers have, also those that never ran: no node knows of these."""
+    mounts = (each for service in await client.services() for each in service.spec.task.container.mounts)
+    return {each.source for each in mounts if each.type == "volume" and each.source}
+
+
+async def prune(
+    client: Client,
+    chosen: Chosen,
+    *,
+    named: bool,
+    trying: Callable[[], AbstractContextManager[object]],
+    on: str = "",
+) -> Pruned:
+    """Remove the chosen volumes that nothing uses, with what the nodes have of them: those without a name, and with
+    `named` the others too. `trying` stands round each removal, for what the managers refuse. `on` is the id of the
+    only node that is meant."""
+    deleted: list[str] = []
+    asked = [node for node in await node_client.ready(client) if on in ("", node.id)]
+    spared = {node.id for node in await client.nodes()} - {node.id for node in asked}
+    for volume in await client.volumes([("dangling", "true")]):
+        if volume.node_id in spared:
+            continue
+        if (named or ANONYMOUS in volume.spec.labels) and chosen.takes(volume.spec.labels, 0):
+            with trying():
+                await client.remove("volume", volume.id)
+                deleted.append(volume.spec.name)
+    # A node that has nothing of a service just now may still hold the volume that the service waits for.
+    keep = {volume.spec.name for volume in await client.volumes()}
+    keep |= await mounted(client)
+    reclaimed = 0
+    for node in asked:
+        rows = await node_client.ask(client, ListVolumes(), node=node.id) if chosen != Chosen() else ()
+        others = {row["Name"] for row in rows if not chosen.takes(row["Labels"], 0)} - set(deleted)
+        done = await node_client.ask(
+            client, PruneVolumes(all=named, keep=tuple(sorted(keep | others))), node=node.id
+        )
+        deleted += done["deleted"]
+        reclaimed += done["reclaimed"]
+    return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}

@@ -1,0 +1,1 @@
+"""The status of tasks, services and volumes, computed the same way for every client and the managers."""

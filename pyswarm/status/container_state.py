@@ -1,0 +1,79 @@
+"""What state a container is in, in docker's words; pure.
+
+A container is a task that has come to a node. One that was made by hand stays what it is from one run to the next: its
+state is that of its newest task, and before the first one it is `created`.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from pyswarm.docker import human
+from pyswarm.objects import Task, TaskState, TaskStatus, terminal
+
+State = Literal["created", "running", "paused", "restarting", "removing", "exited", "dead"]
+STATES = ("created", "running", "paused", "restarting", "removing", "exited", "dead")
+LIVE = ("running", "paused", "restarting")
+"""Those that `ps` shows without `--all`."""
+
+
+def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> State:
+    """The state of a task's container; None for one made by hand that was never started. `again`: should it have ended,
+    another one follows."""
+    if task is None:
+        return "created"
+    status = task.status
+    if terminal(status.state):
+        if again and status.state != TaskState.SHUTDOWN:
+            return "restarting"
+        if by_hand and task.restarts:  # it was stopped between two runs
+            return "exited"
+        return "exited" if began(status) else "created" if by_hand else "dead"
+    if status.state == TaskState.RUNNING or (status.state == TaskState.STARTING and status.started_at):
+        return "paused" if status.paused else "running"
+    return "restarting" if task.restarts else "created"
+
+
+def began(status: TaskStatus) -> bool:
+    """Whether the container has ever had a process."""
+    return bool(status.started_at) or status.exit_code is not None
+
+
+def health(status: TaskStatus) -> str:
+    """What its health check has found; "" without one. What does not run is `unhealthy`."""
+    return "unhealthy" if status.health and terminal(status.state) else status.health
+
+
+def described(task: Task | None, now: float, *, by_hand: bool = False, again: bool = False) -> str:
+    """`Up 5 minutes (healthy)`, `Exited (1) 2 hours ago`, `Created`."""
+    status = task.status if task is not None else TaskStatus()
+    match state(task, by_hand=by_hand, again=again):
+        case "running" | "paused" as what:
+            return f"Up {human.duration(now - (status.started_at or status.timestamp))}{_aside(status, what)}"
+        case "exited":
+            return f"Exited ({status.exit_code or 0}) {_ended(status, now)} ago"
+        case "restarting":
+            return f"Restarting ({status.exit_code or 0}) {_ended(status, now)} ago"
+        case "dead":
+            return "Dead"
+        case _:
+            return "Created"
+
+
+def _aside(status: TaskStatus, what: State) -> str:
+    if what == "paused":
+        return " (Paused)"
+    return {"": "", "starting": " (health: starting)"}.get(status.health, f" ({status.health})")
+
+
+def _ended(status: TaskStatus, now: float) -> str:
+    return human.duration(now - (status.finished_at or status.timestamp))
+
+
+def not_started(reason: str, otherwise: int = 126) -> int:
+    """docker's exit code for the runtime's reason why a command could not be started: 127 for one that is not there,
+    126 for one that may not be run."""
+    words = reason.lower()
+    if "not found" in words or "no such file" in words:
+        return 127
+    return 126 if "permission denied" in words else otherwise

@@ -1,0 +1,236 @@
+"""Waiting until services have converged, and the reasons when they do not; how far they are is shown to a `View`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pyswarm.api import LogsRequest
+from pyswarm.clock import Clock
+from pyswarm.concurrency import beside, until_first
+from pyswarm.errors import PyswarmError, Unavailable
+from pyswarm.objects import Node, Service, Task
+from pyswarm.status.convergence.deadline import Patience
+from pyswarm.status.convergence.progress import Lagging, Progress, assess, monitor
+from pyswarm.status.up_to_date import Known
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+TICK = 0.2
+"""Seconds between looks while nothing happens."""
+MOST_REASONS = 4
+"""Slots that are named per service."""
+LOG_LINES = 10
+_KINDS = ("node", "service", "task")
+
+
+class NotConverged(PyswarmError):
+    """The wait ended without every service being as desired; the text says which, and why."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wait:
+    """What is waited for, and how long."""
+
+    services: Sequence[str]
+    """Ids."""
+    timeout: float | None = None
+    """Seconds, to the last; None waits until it converges, cannot, or does not get any further."""
+    rolling_back: bool = False
+    quiet: bool = False
+
+
+class _Watched:
+    """The services and their tasks, and the cluster around them, as the events tell them."""
+
+    def __init__(self, ids: Sequence[str]) -> None:
+        self.ids = tuple(ids)
+        self.known = Known()
+        self.tasks: dict[str, dict[str, Task]] = {each: {} for each in ids}
+        self.removed: list[str] = []
+        self.synced = False
+        self.changed = asyncio.Event()
+
+    async def follow(self, client: Client) -> None:
+        """Keep up with the events; ends only with an error. Reconnects while a manager comes back."""
+        failures = 0
+        while True:
+            try:
+                there: set[str] = set()
+                async for event in client.events([("type", kind) for kind in _KINDS], snapshot=True):
+                    failures = 0
+                    if event.action == "synced":
+                        self._keep_only(there)
+                        self.synced = True
+                    elif found := event.object.service or event.object.task or event.object.node:
+                        there.add(found.id)
+                        self._take(found, gone=event.action == "remove")
+                    self.changed.set()
+                failures += 1
+            except Unavailable:
+                failures += 1
+                if failures > 30:
+                    raise
+            await asyncio.sleep(min(0.1 * failures, 1.0))
+
+    def _keep_only(self, there: Collection[str]) -> None:
+        """Of what was removed while no manager answered, no event tells."""
+        for table in (self.known.services, self.known.nodes, *self.tasks.values()):
+            for each in [each for each in table.values() if each.id not in there]:
+                self._take(each, gone=True)
+
+    def _take(self, found: Service | Task | Node, *, gone: bool) -> None:
+        table: dict[str, Any]  # of the kind that was found
+        if isinstance(found, Task):
+            table = self.tasks.get(found.service_id, {})
+        else:
+            table = self.known.services if isinstance(found, Service) else self.known.nodes
+        table[found.id] = found
+        if gone:
+            del table[found.id]
+            if isinstance(found, Service) and found.id in self.tasks:
+                self.removed.append(found.spec.name)
+
+    def assess(self, now: float, rolling_back: bool) -> list[Progress]:
+        """How far each of the services is."""
+        mine = [service for each in self.ids if (service := self.known.services.get(each)) is not None]
+        return [
+            assess(service, self.tasks[service.id].values(), now, self.known, rolling_back=rolling_back)
+            for service in mine
+        ]
+
+
+class View(Protocol):
+    """Where people see how far the services are."""
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        """How far each is; and, once all are there, the seconds for which they are still watched."""
+        ...
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        """All have converged."""
+        ...
+
+
+async def converged(client: Client, what: Wait, clock: Clock, view: View) -> None:
+    """Return when every service has converged and stayed so for its monitor period.
+
+    Raises NotConverged when one cannot (paused, rolled back, given up), when none gets any further, and when the time
+    is over.
+    """
+    watched = _Watched(what.services)
+    async with beside(watched.follow(client)) as (follower,):
+        await _watch(client, what, clock, watched, view, follower)
+
+
+async def _watch(
+    client: Client,
+    what: Wait,
+    clock: Clock,
+    watched: _Watched,
+    view: View,
+    follower: asyncio.Future[None],
+) -> None:
+    started, patience = clock.monotonic(), Patience(clock.now())
+    stable_since: dict[str, float] = {}
+    while True:
+        if follower.done():
+            follower.result()
+        found: list[Progress] = []
+        if watched.synced:
+            found = watched.assess(clock.now(), what.rolling_back)
+            waiting = _unstable(watched, found, stable_since, clock)
+            view.show(found, waiting)
+            failed = [each for each in found if each.verdict == "failed"]
+            if watched.removed:
+                raise NotConverged(f"service {watched.removed[0]} was removed")
+            if failed:
+                raise NotConverged(await _explained(client, failed, "did not converge"))
+            if found and not waiting and all(each.verdict == "stable" for each in found):
+                view.finish(found)
+                return
+            if what.timeout is None and (
+                reason := patience.over(found, watched.known.services.values(), clock.now())
+            ):
+                going = [each for each in found if each.verdict != "stable"]
+                raise NotConverged(f"{await _explained(client, going, 'did not converge')}\n{reason}")
+        if what.timeout is not None and clock.monotonic() - started >= what.timeout:
+            going = [each for each in found if each.verdict != "stable"] or found
+            raise NotConverged(await _explained(client, going, f"not converged after {what.timeout:g} s"))
+        watched.changed.clear()
+        await _changed(watched, follower)
+
+
+async def _changed(watched: _Watched, follower: asyncio.Future[None]) -> None:
+    """Return when something happened, the follower failed, or it is time to look at the clock again."""
+    async with beside(watched.changed.wait()) as (waiter,):
+        await until_first(waiter, follower, timeout=TICK)
+
+
+def _unstable(
+    watched: _Watched, found: Sequence[Progress], stable_since: dict[str, float], clock: Clock
+) -> float:
+    """Seconds until every stable service has been so for its monitor period; 0 if that is over."""
+    longest = 0.0
+    by_name = {service.spec.name: service for service in watched.known.services.values()}
+    for each in found:
+        if each.verdict != "stable":
+            stable_since.pop(each.name, None)
+            continue
+        since = stable_since.setdefault(each.name, clock.now())
+        if each.since:
+            since = min(since, each.since)
+        if each.desired and each.verb == "running" and each.since:
+            longest = max(longest, since + monitor(by_name[each.name]) - clock.now())
+    return longest
+
+
+async def _explained(client: Client, failed: Sequence[Progress], what: str) -> str:
+    parts: list[str] = []
+    for each in failed:
+        text = f"service {each.name} {what}: {each.running}/{each.desired} {each.verb}"
+        if each.why:
+            text = f"service {each.name}: {each.why}"
+        reasons = [f"\n  {reason_of(lag)}" for lag in each.lagging[:MOST_REASONS]]
+        log = await _last_lines(client, each)
+        parts.append(text + "".join(reasons) + log)
+    return "\n".join(parts) or f"services {what}: nothing is known of them"
+
+
+async def _last_lines(client: Client, failed: Progress) -> str:
+    task = failed.failing_task
+    lines = await last_lines(client, task) if task else []
+    if not lines:
+        return ""
+    return f"\n  last lines of task {task[:12]}:" + "".join(f"\n    {line}" for line in lines)
+
+
+async def last_lines(client: Client, task: str) -> list[str]:
+    """The end of a task's log; what cannot be had is left out, the reason stands without it."""
+    lines: list[str] = []
+    try:
+        async with asyncio.timeout(5):
+            async for message in client.logs(LogsRequest(tasks=(task,), tail=LOG_LINES)):
+                if not message.warning:
+                    lines += message.data.decode(errors="replace").splitlines()
+    except (PyswarmError, TimeoutError):
+        pass
+    return lines[-LOG_LINES:]
+
+
+def reason_of(lag: Lagging) -> str:
+    """`web.2: pending: no suitable node`."""
+    return f"{lag.name}: {lag.state}" + (f": {lag.reason}" if lag.reason else "")
+
+
+def notes(found: Sequence[Progress]) -> list[str]:
+    """What the services do without."""
+    return [f"{each.name}: {note}" for each in found for note in each.notes]
+
+
+def last_words(found: Sequence[Progress]) -> list[str]:
+    """What is said in the end: that all have converged, and what they do without."""
+    return [*notes(found), *(f"verify: Service {each.name} converged" for each in found)]

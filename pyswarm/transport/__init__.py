@@ -1,0 +1,1 @@
+"""The gRPC transport: the protobuf codec, stubs and servers, the local socket, and certificates."""

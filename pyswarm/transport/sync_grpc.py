@@ -1,0 +1,207 @@
+"""Calls to a manager's local socket, one at a time, without gRPC's library and without an event loop.
+
+Those two take longer to start than all that `pyswarm service ls` has to do. What is spoken is gRPC over HTTP/2 all the
+same, as far as one call at a time needs it (RFC 9113, RFC 7541, gRPC's PROTOCOL-HTTP2.md), so that managers of every
+release understand it. Whatever else the other side says is `NotUnderstood`: the caller asks again through gRPC.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import unquote
+
+from pyswarm.api import METHOD
+from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, of_status
+from pyswarm.transport import wire
+
+LARGEST_REQUEST = 48 * 1024
+"""Bytes: a server takes 64 KiB before it has to ask for more."""
+_FRAME = 16 * 1024
+_DATA, _HEADERS, _RESET, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 0, 1, 3, 4, 6, 7, 9
+_END_STREAM, _ACK, _END_HEADERS, _PADDED, _PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
+_NO_TABLE, _NO_PUSH, _WINDOW = (1, 0), (2, 0), (4, 2**31 - 1)
+"""Settings: no memory for headers, which are then never told by reference; answers of any size without a pause."""
+
+
+class NotUnderstood(Exception):
+    """The server speaks more of HTTP/2 than this does."""
+
+
+class LocalStub:
+    """Stands in for `rpc.Stub` where each call has said all before it is answered. Its coroutines never wait for an
+    event loop."""
+
+    def __init__(self, path: Path, timeout: float) -> None:
+        self._path = path
+        self._timeout = timeout
+
+    async def unary(self, name: str, request: object, *, timeout: float | None = None) -> Any:
+        answers = [*self._call(name, [request], timeout or self._timeout)]
+        if len(answers) != 1:
+            raise NotUnderstood(f"{len(answers)} answers to one question")
+        return answers[0]
+
+    async def stream(self, name: str, request: object) -> AsyncIterator[Any]:
+        for message in self._call(name, [request], None):
+            yield message
+
+    async def duplex(self, name: str, requests: AsyncIterator[Any]) -> AsyncGenerator[Any]:
+        for message in self._call(name, [request async for request in requests], None):
+            yield message
+
+    async def close(self, grace: float | None = None) -> None:
+        """Nothing is left open between calls."""
+
+    def _call(self, name: str, requests: Iterable[object], timeout: float | None) -> Iterator[Any]:
+        method = METHOD[name]
+        packed = (wire.to_bytes(request) for request in requests)
+        data = b"".join(struct.pack(">BI", 0, len(each)) + each for each in packed)
+        if len(data) > LARGEST_REQUEST:
+            raise NotUnderstood("a request of this size needs flow control")
+        try:
+            with socket.socket(socket.AF_UNIX) as connection:
+                connection.settimeout(timeout)
+                connection.connect(str(self._path))
+                connection.sendall(_request(method.path, data))
+                for answer in _answers(connection):
+                    yield wire.from_bytes(method.response, answer)
+        except TimeoutError:
+            raise of_status(DEADLINE_EXCEEDED, "") from None
+        except OSError as error:
+            raise Unavailable(f"failed to connect to the manager: {error.strerror}") from None
+
+
+def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
+    return struct.pack(">I", len(data))[1:] + struct.pack(">BBI", kind, flags, stream) + data
+
+
+def _request(path: str, data: bytes) -> bytes:
+    settings = b"".join(struct.pack(">HI", *each) for each in (_NO_TABLE, _NO_PUSH, _WINDOW))
+    # By their numbers in HPACK's static table: POST, http, and the names :path, :authority and content-type.
+    headers = b"\x83\x86" + b"\x04" + _text(path) + b"\x01" + _text("localhost")
+    headers += b"\x0f\x10" + _text("application/grpc") + b"\x00" + _text("te") + _text("trailers")
+    pieces = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
+    return b"".join(
+        (
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+            _frame(_SETTINGS, 0, 0, settings),
+            _frame(8, 0, 0, struct.pack(">I", 2**31 - 1 - 65535)),  # the connection's own window
+            _frame(_HEADERS, _END_HEADERS, 1, headers),
+            *(_frame(_DATA, 0, 1, piece) for piece in pieces[:-1]),
+            _frame(_DATA, _END_STREAM, 1, pieces[-1]),
+        )
+    )
+
+
+def _text(text: str) -> bytes:
+    """A string of fewer than 127 bytes."""
+    return bytes((len(text),)) + text.encode()
+
+
+def _answers(connection: socket.socket) -> Iterator[bytes]:
+    """The messages that the server sends. Raises the error that it ends with."""
+    body, block, ending = b"", b"", False
+    with connection.makefile("rb") as file:
+        while len(head := file.read(9)) == 9:
+            kind, flags = head[3], head[4]
+            data = file.read(int.from_bytes(head[:3], "big"))
+            if kind == _DATA:
+                messages, body = _split(body + _unpadded(data, flags))
+                yield from messages
+            elif kind in (_HEADERS, _CONTINUATION):
+                if kind == _HEADERS:
+                    ending = bool(flags & _END_STREAM)
+                    data = _unpadded(data, flags)[5 if flags & _PRIORITY else 0 :]
+                block += data
+                if flags & _END_HEADERS:
+                    if ending:
+                        return _check(_fields(block))
+                    block = b""
+            elif kind in (_SETTINGS, _PING) and not flags & _ACK:
+                connection.sendall(_frame(kind, _ACK, 0, data if kind == _PING else b""))
+            elif kind in (_RESET, _GOAWAY):
+                break
+    raise Unavailable("the connection was closed before the answer came")
+
+
+def _split(body: bytes) -> tuple[list[bytes], bytes]:
+    """The whole messages in what has come so far, and the rest."""
+    found: list[bytes] = []
+    while len(body) >= 5 and len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
+        if body[0]:
+            raise NotUnderstood("a compressed message")
+        found.append(body[5:end])
+        body = body[end:]
+    return found, body
+
+
+def _unpadded(data: bytes, flags: int) -> bytes:
+    return data[1 : len(data) - data[0]] if flags & _PADDED else data
+
+
+def _check(trailers: dict[str, str]) -> None:
+    status = trailers.get("grpc-status", "")
+    if not status.isdecimal():
+        raise NotUnderstood(f"an answer without a status: {trailers}")
+    if int(status):
+        raise of_status(
+            int(status), unquote(trailers.get("grpc-message", "")), trailers.get("pyswarm-error", "")
+        )
+
+
+# ------------------------------------------------------------------------------ HPACK
+
+
+def _fields(block: bytes) -> dict[str, str]:
+    try:
+        return dict(_told(block))
+    except IndexError:
+        raise NotUnderstood("headers that are cut off") from None
+
+
+def _told(block: bytes) -> Iterator[tuple[str, str]]:
+    """The fields of a block that tell their names; those that refer to the static table do not matter here."""
+    at = 0
+    while at < len(block):
+        first = block[at]
+        if first & 0x80:  # name and value by reference
+            number, at = _number(block, at, 7)
+            if number > 61:
+                raise NotUnderstood("a header by reference to one that nobody has kept")
+            continue
+        if first & 0xE0 == 0x20:  # the size of the table
+            _, at = _number(block, at, 5)
+            continue
+        number, at = _number(block, at, 6 if first & 0x40 else 4)
+        name = ""
+        if number == 0:
+            name, at = _string(block, at)
+        value, at = _string(block, at)
+        if name:
+            yield name, value
+
+
+def _number(block: bytes, at: int, bits: int) -> tuple[int, int]:
+    most = (1 << bits) - 1
+    value = block[at] & most
+    at += 1
+    if value < most:
+        return value, at
+    shift = 0
+    while True:
+        value += (block[at] & 0x7F) << shift
+        shift += 7
+        at += 1
+        if not block[at - 1] & 0x80:
+            return value, at
+
+
+def _string(block: bytes, at: int) -> tuple[str, int]:
+    if block[at] & 0x80:
+        raise NotUnderstood("a header in Huffman's code, which gRPC's servers do not use")
+    size, at = _number(block, at, 7)
+    return block[at : at + size].decode("latin-1"), at + size

@@ -1,0 +1,185 @@
+"""What an event says to people: the change of an object, in words; pure.
+
+A task's reports are many: of them the steps alone are told. What changed of a service or a node is known when it was
+seen before.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from pyswarm.api import EventMessage
+from pyswarm.client import unbox
+from pyswarm.objects import Config, Network, Node, NodeState, Object, Secret, Service, Task, TaskState, Volume
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status.tasks import WENT_WRONG
+from pyswarm.status.volume_state import failing, on_its_way
+from pyswarm.transport.message import own_fields
+
+Tone = Literal["good", "busy", "bad", "idle"]
+Said = tuple[str, Tone]
+_STEPS = {
+    TaskState.NEW: "is wanted",
+    TaskState.ASSIGNED: "has a node",
+    TaskState.PREPARING: "is prepared",
+    TaskState.STARTING: "starts",
+    TaskState.RUNNING: "runs",
+    TaskState.COMPLETE: "has completed",
+    TaskState.SHUTDOWN: "has stopped",
+    TaskState.FAILED: "has failed",
+    TaskState.REJECTED: "was rejected",
+    TaskState.ORPHANED: "is lost with its node",
+}
+_PARTS = {"task": "what it runs", "mode": "its mode", "endpoint": "its ports", "labels": "its labels"}
+
+
+@dataclass(slots=True)
+class Narrator:
+    """Tells of events in their order."""
+
+    _known: dict[str, Object] = field(default_factory=dict[str, Object])
+
+    def tell(self, event: EventMessage) -> dict[str, Any] | None:
+        """The event for the page; None where there is nothing worth a line."""
+        if event.action in ("exists", "synced"):
+            return None
+        obj = unbox(event.object)
+        before = self._known.get(obj.id)
+        self._known[obj.id] = obj
+        if event.action == "remove":
+            del self._known[obj.id]
+            said: Said | None = None if isinstance(obj, Task) else ("was removed", "idle")
+        else:
+            said = _said(obj, before, created=event.action == "create")
+        if said is None:
+            return None
+        return {
+            "time": round(event.time, 3),
+            "kind": event.kind,
+            "id": obj.id,
+            "name": event.name,
+            "said": said[0],
+            "tone": said[1],
+            "by": event.by,
+            "about": _about(obj),
+        }
+
+
+def _about(obj: Object) -> list[str]:
+    """Whatever else the event belongs to: names of services, nodes and stacks."""
+    match obj:
+        case Task():
+            return [obj.service_id, obj.node_id, obj.service_labels.get(STACK_LABEL, "")]
+        case Service() | Network() | Volume() | Secret() | Config():
+            return [obj.spec.labels.get(STACK_LABEL, "")]
+        case _:
+            return []
+
+
+def _said(obj: Object, before: Object | None, *, created: bool) -> Said | None:
+    match obj:
+        case Task():
+            return _task(obj, before if isinstance(before, Task) else None)
+        case Service():
+            if created:
+                return f"was created: {_image(obj)}", "good"
+            return _service(obj, before if isinstance(before, Service) else None)
+        case Node():
+            return _node(obj, before if isinstance(before, Node) else None)
+        case Volume() if isinstance(before, Volume) and before.spec == obj.spec:
+            return _volume(obj, before)
+        case Volume() | Network() | Secret() | Config():
+            if created:
+                return "was created", "good"
+            same = before is not None and before.spec == obj.spec  # pyright: ignore[reportAttributeAccessIssue]  # of one kind
+            return None if same else ("was changed", "busy")
+        case _:
+            return "was changed", "busy"
+
+
+def _task(task: Task, before: Task | None) -> Said | None:
+    status, former = task.status, before.status if before is not None else None
+    if former is not None and former.state == status.state:
+        if status.health == "unhealthy" and former.health != "unhealthy":
+            return "is unhealthy", "bad"
+        if status.err and status.err != former.err and status.state < TaskState.RUNNING:
+            return f"waits: {status.err}", "bad"
+        return None
+    step = _STEPS.get(status.state)
+    if step is None:
+        return None
+    code = f"exit code {status.exit_code}" if status.exit_code else ""
+    why = status.err or code if status.state in WENT_WRONG else ""
+    tone: Tone = (
+        "bad" if status.state in WENT_WRONG else "good" if status.state == TaskState.RUNNING else "idle"
+    )
+    return f"{step}: {why}" if why else step, tone
+
+
+def _service(service: Service, before: Service | None) -> Said | None:
+    status = service.update_status
+    former = before.update_status if before is not None else None
+    begins = status is not None and status.state == "updating"
+    if status is not None and not begins and (former is None or former.state != status.state):
+        tone: Tone = "bad" if "paused" in status.state or "rollback" in status.state else "busy"
+        why = f": {status.message}" if status.message and tone == "bad" else ""
+        done = status.state == "completed"
+        return f"update {status.state.replace('_', ' ')}{why}", "good" if done else tone
+    if before is None:
+        return "was changed", "busy"
+    said = list(_differences(service, before))
+    return (", ".join(said), "busy") if said else None
+
+
+def _differences(service: Service, before: Service) -> Iterator[str]:
+    old, new = before.spec, service.spec
+    told: set[str] = set()
+    if old.task.container.image != new.task.container.image:
+        yield f"image {_image(before)} → {_image(service)}"
+        told = {"task", "labels"}  # a stack's service has its image in a label, too
+    if before.replicas != service.replicas:
+        yield f"replicas {before.replicas} → {service.replicas}"
+        told |= {"mode"}
+    for part in own_fields(new):
+        if part.name not in told and getattr(old, part.name) != getattr(new, part.name):
+            yield f"{_PARTS.get(part.name, part.name.replace('_', ' '))} changed"
+
+
+def _image(service: Service) -> str:
+    """The image with as much of its digest as people compare."""
+    name, pinned, digest = service.spec.task.container.image.partition("@sha256:")
+    return f"{name} ({digest[:8]})" if pinned else name
+
+
+def _volume(volume: Volume, before: Volume) -> Said | None:
+    for what, why in failing(volume).items() - failing(before).items():
+        return f"its {what} has failed: {why}", "bad"
+    if volume.started_from not in (0.0, before.started_from):
+        return "goes on from a copy", "bad"
+    if volume.move is not None and before.move is None:
+        return f"is {on_its_way(volume)}", "busy"
+    if before.move is not None and volume.move is None:
+        if volume.trouble or volume.node_id != before.move.to:
+            return f"stays as it was: {volume.trouble}".rstrip(": "), "bad"
+        return "was restored" if before.move.snapshot else "has moved", "good"
+    return ("was backed up", "good") if volume.backups.at != before.backups.at else None
+
+
+def _node(node: Node, before: Node | None) -> Said | None:
+    if before is None:
+        return ("joined", "good") if node.status.state != NodeState.DOWN else ("is down", "bad")
+    if before.status.state != node.status.state:
+        down = node.status.state == NodeState.DOWN
+        why = f": {node.status.message}" if down and node.status.message else ""
+        return f"is {node.status.state.name.lower()}{why}", "bad" if down else "good"
+    if before.spec.availability != node.spec.availability:
+        return f"availability {before.spec.availability} → {node.spec.availability}", "busy"
+    if before.role != node.role:
+        return f"is a {node.role} now", "busy"
+    leads = node.manager_status is not None and node.manager_status.leader
+    led = before.manager_status is not None and before.manager_status.leader
+    if leads and not led:
+        return "leads the managers", "good"
+    return ("labels changed", "idle") if before.spec != node.spec else None

@@ -1,0 +1,136 @@
+"""Objects of the cluster as JSON for the page: the names of their fields, without what is at its default.
+
+Their `spec` is always there, if as `{}`: that of a node about which nobody has said anything.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any
+
+from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secret, Service, Task, TaskState
+from pyswarm.transport import wire
+from pyswarm.transport.message import own_fields
+
+# `Any` here: like the codec of the wire, this is generic over every class and field of the contract.
+
+_SEEN_WHOLE: Mapping[type, frozenset[str]] = {
+    Cluster: frozenset({"root_ca", "unlock_key"}),
+    Node: frozenset({"certificates", "certificate_serial", "certificate_wanted"}),
+    NodeDescription: frozenset({"root_ca", "store_roots", "wireguard_key", "certificate_issuer"}),
+}
+"""What is of no use to people, and left out always."""
+_SEEN_AMONG_MANY: Mapping[type, frozenset[str]] = {
+    Service: frozenset({"previous_spec"}),
+}
+"""What is left out besides where many objects are sent: a service has what its tasks are made of."""
+_FILES = (Secret, Config)
+
+Write = Callable[[Any], Any]
+
+
+def brief(obj: Object) -> dict[str, Any]:
+    """An object among many: without what another one tells, and without the content of configs."""
+    if isinstance(obj, Task):
+        return _task(obj)
+    found = _writer(type(obj), True)(obj)
+    if isinstance(obj, _FILES):
+        found.get("spec", {}).pop("data", None)
+    return found
+
+
+def whole(obj: Object) -> dict[str, Any]:
+    """All that there is to say of one object."""
+    return _writer(type(obj), False)(obj)
+
+
+def _task(task: Task) -> dict[str, Any]:
+    """There are thousands of them: what lists and pictures show, and nothing that is long and says little."""
+    status = task.status
+    said: dict[str, Any] = {"state": _word(status.state), "timestamp": int(status.timestamp)}
+    for name in ("err", "health", "paused", "exit_code"):
+        value = getattr(status, name)
+        if value not in ("", None, False):
+            said[name] = value
+    if status.message and status.message != said["state"] and status.state < TaskState.RUNNING:
+        said["message"] = status.message
+    found: dict[str, Any] = {
+        "id": task.id,
+        "service_id": task.service_id,
+        "service_name": task.service_name,
+        "meta": {"created_at": int(task.meta.created_at)},
+        "spec_version": task.spec_version,
+        "status": said,
+    }
+    if task.slot:
+        found["slot"] = task.slot
+    if task.node_id:
+        found["node_id"] = task.node_id
+    if task.desired_state != TaskState.RUNNING:
+        found["desired_state"] = _word(task.desired_state)
+    if task.waiting_for:
+        found["waiting_for"] = task.waiting_for
+    if task.networks:
+        found["networks"] = [
+            {"network_id": n.network_id, "addresses": list(n.addresses)} for n in task.networks
+        ]
+    return found
+
+
+@cache
+def _writer(cls: type, among_many: bool) -> Write:
+    left_out = _SEEN_WHOLE.get(cls, frozenset()) | (
+        _SEEN_AMONG_MANY.get(cls, frozenset()) if among_many else frozenset()
+    )
+    steps = [
+        (field.name, _default(its), _value(field, among_many))
+        for field, its in zip(wire.fields_of(cls), own_fields(cls), strict=True)
+        if field.name not in left_out
+    ]
+
+    def write(obj: Any) -> dict[str, Any]:
+        found: dict[str, Any] = {}
+        for name, default, convert in steps:
+            value = getattr(obj, name)
+            if name == "spec" or (value is not default and value != default):
+                found[name] = convert(value) if convert is not None else value
+        return found
+
+    return write
+
+
+def _default(field: dataclasses.Field[Any]) -> Any:
+    if field.default is not dataclasses.MISSING:
+        return field.default
+    return (
+        field.default_factory() if field.default_factory is not dataclasses.MISSING else dataclasses.MISSING
+    )
+
+
+def _value(field: wire.Field, among_many: bool) -> Write | None:
+    """None where JSON takes the value as it is."""
+    if field.shape == "enum":
+        return _word
+    if field.shape == "map":
+        return dict
+    if dataclasses.is_dataclass(field.item):
+        if field.shape == "message":
+            return lambda value: _writer(field.item, among_many)(value)
+        return lambda values: [_writer(field.item, among_many)(value) for value in values]
+    if field.shape != "scalar":
+        return list
+    return {float: _moment, bytes: _text}.get(field.item)
+
+
+def _word(value: Any) -> str:
+    return value.name.lower()
+
+
+def _moment(value: float) -> float:
+    return round(value, 2)
+
+
+def _text(value: bytes) -> str:
+    return value.decode(errors="replace")

@@ -1,0 +1,61 @@
+"""The people whom the cluster knows: for administrators; and everybody's own password."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from aiohttp import web
+
+from pyswarm.api import SaveUserRequest
+from pyswarm.errors import Invalid
+from pyswarm.validation.roles import grants, written
+from web.request import Call, Route, answer
+
+
+async def people(call: Call) -> web.StreamResponse:
+    found = await call.client.users()
+    return answer(
+        [{"name": each.name, "roles": written(each.grants), "created_at": each.created_at} for each in found]
+    )
+
+
+async def save(call: Call) -> web.StreamResponse:
+    """A new one with `create`, or other roles for one whom the cluster knows."""
+    given = await call.body()
+    request = SaveUserRequest(
+        name=_text(given, "name"),
+        grants=grants(_text(given, "roles").split()),
+        password=_text(given, "password"),
+        create=given.get("create") is True,
+    )
+    return answer({"name": (await call.client.save_user(request)).name})
+
+
+async def remove(call: Call) -> web.StreamResponse:
+    await call.client.remove_user(call.part("name"))
+    return answer({})
+
+
+async def set_password(call: Call) -> web.StreamResponse:
+    """Anybody's for administrators, and one's own for who knows the present one. The sessions end."""
+    given = await call.body()
+    await call.client.set_password(
+        _text(given, "password"), name=_text(given, "name"), current=_text(given, "current")
+    )
+    return answer({})
+
+
+def _text(given: Mapping[str, Any], name: str) -> str:
+    value = given.get(name, "")
+    if not isinstance(value, str):
+        raise Invalid(f"{name} is a text")
+    return value
+
+
+ROUTES = (
+    Route("GET", "/api/people", people, needs="admin"),
+    Route("POST", "/api/people", save, needs="admin"),
+    Route("DELETE", "/api/people/{name}", remove, needs="admin"),
+    Route("POST", "/api/password", set_password),
+)
