@@ -203,7 +203,7 @@ def connected(
     return _callback(command, App.run)
 
 
-def looking(
+def read_only(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
     """The same for a command that only looks: see `App.run_at_once`."""

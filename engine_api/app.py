@@ -103,7 +103,7 @@ def application(backend: Backend) -> web.Application:
     app[execs.KEY] = execs.Execs()
     app[buildkit.KEY] = buildkit.Server(backend)
     app.cleanup_ctx.append(buildkit.living)
-    app[local_events.KEY] = local_events.Deeds()
+    app[local_events.KEY] = local_events.LocalEventBus()
     for route in ROUTES:
         handler = _handler(route, backend)
         for prefix in ("", VERSION):

@@ -22,7 +22,7 @@ Known = dict[str, EventMessage]
 """The last event of each object."""
 
 
-class Trouble:
+class RetryWindow:
     """The time since a stream was cut."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class Trouble:
 async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGenerator[EventMessage]:
     """All that exists, `synced`, then each change. For filters that few objects pass: they are remembered."""
     known: Known | None = None
-    trouble = Trouble()
+    trouble = RetryWindow()
     while True:
         found: Known = {}
         synced = False
@@ -88,7 +88,7 @@ async def lines(
 ) -> AsyncGenerator[LogMessage]:
     """Logs; those that are followed go on where they were cut, each line once. Unless `whole`, lines come in the pieces
     in which they were written. `position` is that of an earlier call for the same."""
-    position, trouble = position or Position(request), Trouble()
+    position, trouble = position or Position(request), RetryWindow()
     while True:
         rest = replace(position.rest(), follow=request.follow)
         source = client.logs(rest) if whole else unpacked(client.log_batches(rest))

@@ -28,7 +28,7 @@ from pyswarm.api import (
     RotateRequest,
     UnlockKeyRequest,
 )
-from pyswarm.concurrency import Background, beside, until_cut, until_first, within
+from pyswarm.concurrency import Background, run_concurrently, until_cut, until_first, within
 from pyswarm.errors import Unavailable
 from pyswarm.transport.leader_search import turn_to
 from pyswarm.transport.rpc import Peer, Stub, snake
@@ -184,7 +184,7 @@ class LeaderProxy:
         """The leader's answer. Raises _Moved when it leads no more before it has answered."""
         assert self._stub is not None
         asked = self._stub.unary(_name(method), request, timeout=FORWARD_TIMEOUT, origin=peer)
-        async with beside(asked, self._moved.wait()) as (answer, moved):
+        async with run_concurrently(asked, self._moved.wait()) as (answer, moved):
             await until_first(answer, moved)
             if moved.done() or answer.cancelled():
                 raise _Moved(LEADER_GONE)

@@ -48,7 +48,7 @@ from manager.ui_socket import PageSocket
 from pyswarm import __version__
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import apart, within
+from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import keep_threads_at_fork, outlive_lack_of_threads, raise_file_limit
@@ -255,7 +255,7 @@ class Manager:
         while True:
             await self._know_schema()
             async with self._store.campaign(self._address, LEASE, until_gone) as leadership:
-                self._resigned = await apart(lead(self._context(), leadership))
+                self._resigned = await run_isolated(lead(self._context(), leadership))
 
     async def _know_schema(self) -> None:
         """Who does not know what is stored must not lead. Raises Fatal then; waits while the store cannot be read."""

@@ -8,7 +8,7 @@ import socket
 from collections.abc import Callable
 
 from manager.socket_activation import serve
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.host.nodeconfig import NodeConfig, write_private
 from pyswarm.specs import ClusterSpec
 
@@ -44,7 +44,7 @@ class PageSocket:
         """Until cancelled."""
         while True:
             self._changed.clear()
-            async with beside(self._serve(self._wanted)):
+            async with run_concurrently(self._serve(self._wanted)):
                 await self._changed.wait()
 
     async def _serve(self, wanted: Settings) -> None:

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent import address_change, shutdown
-from node_agent.archive.container_rootfs import Reach
+from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.images import ImageCommands
@@ -46,11 +46,11 @@ from node_agent.session import Outbox, Session
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import Answers
 from node_agent.task.containers import Containers
-from node_agent.volumes.freeze import Stillness
+from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.peer_transfer import Direct
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock, in_step
-from pyswarm.concurrency import apart
+from pyswarm.concurrency import run_isolated
 from pyswarm.docker import human
 from pyswarm.errors import Fatal, Invalid, PyswarmError, Removed
 from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
@@ -158,11 +158,11 @@ class Agent:
             self._paths.run / "heard", self._worker.tasks, self._worker.volumes, self._worker.end
         )
 
-    def _stillness(self) -> Stillness:
-        return Stillness(self._paths.run / "still", self._storage.uses.of, self._worker)
+    def _stillness(self) -> VolumeFreezer:
+        return VolumeFreezer(self._paths.run / "still", self._storage.uses.of, self._worker)
 
     def _session(self) -> Session:
-        reach = Reach(self._paths, self._worker, self._images, self._storage)
+        reach = ContainerFiles(self._paths, self._worker, self._images, self._storage)
         containers = Containers(reach, self._worker, self._runtime, self._images)
         commands = Commands(
             ImageCommands(
@@ -444,7 +444,7 @@ async def lasting(part: Part) -> None:
     """Go on with a part of the agent's work when the machine had no more of something that it needed."""
     while True:
         try:
-            return await apart(part())
+            return await run_isolated(part())
         except* OSError as group:
             if not all(map(lacking, telemetry.leaves(group))):
                 raise

@@ -33,7 +33,7 @@ from pyswarm.api import (
     UpdateStatusRequest,
 )
 from pyswarm.clock import Clock, in_step
-from pyswarm.concurrency import apart
+from pyswarm.concurrency import run_isolated
 from pyswarm.errors import PyswarmError, Removed, Unavailable
 from pyswarm.host.telemetry import leaves
 from pyswarm.objects import (
@@ -199,7 +199,7 @@ class Session:
             for manager in search:
                 self._begun = None
                 try:
-                    await apart(self._connect(manager))
+                    await run_isolated(self._connect(manager))
                 except* PyswarmError as group:
                     if self._begun is not None and self._clock.monotonic() - self._begun >= LASTED:
                         search.lost(manager, self._known())

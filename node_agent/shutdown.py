@@ -15,7 +15,7 @@ from contextlib import suppress
 
 from node_agent.session import Session
 from node_agent.worker import Worker
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.host.daemons import systemd_runs
 
 _PROMISE = 60
@@ -34,7 +34,7 @@ async def machine_stops() -> bool:
 
 async def end_containers(worker: Worker, session: Session) -> None:
     """Have the managers give this node's tasks to others, stop all that runs here, and say that it has ended."""
-    async with beside(_have_systemd_wait()):
+    async with run_concurrently(_have_systemd_wait()):
         await session.go_down()
         await worker.shut_down()
         await session.leave()

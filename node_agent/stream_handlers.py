@@ -20,7 +20,7 @@ from pyswarm.api import (
     NodeCommand,
     NodeReply,
 )
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.logs.batches import batch, merged
 
@@ -152,7 +152,7 @@ async def _interleaved(
                 group.create_task(pump(source))
         await lines.put(None)
 
-    async with beside(pump_all()):
+    async with run_concurrently(pump_all()):
         while (line := await lines.get()) is not None:
             if isinstance(line, PyswarmError):
                 raise line

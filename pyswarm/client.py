@@ -82,7 +82,7 @@ from pyswarm.specs import (
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
 
 if TYPE_CHECKING:
-    from pyswarm.remote.change_notifier import News
+    from pyswarm.remote.change_notifier import ChangeNotifier
     from pyswarm.transport.rpc import TLS, Peer, Stub
     from pyswarm.transport.sync_grpc import LocalStub
 
@@ -148,7 +148,7 @@ class Client:
         # `LocalStub` has single calls alone, and who brings one makes no others.
         self._stub = cast("Stub", stub) if stub is not None else _connected(target, tls, timeout)
         self.target = target
-        self._news: dict[tuple[tuple[str, str], ...], News] = {}
+        self._news: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
 
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
@@ -456,10 +456,10 @@ class Client:
     async def news(self, *filters: tuple[str, str]) -> None:
         """Return when it is worth another look at what passes these filters of events; see
         `pyswarm.remote.change_notifier`."""
-        from pyswarm.remote.change_notifier import News
+        from pyswarm.remote.change_notifier import ChangeNotifier
 
         if filters not in self._news:
-            self._news[filters] = News(lambda: self.events(filters, snapshot=True, brief=True))
+            self._news[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))
         await self._news[filters].wait()
 
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:

@@ -30,21 +30,23 @@ AHEAD = 16
 
 
 @overload
-def beside(first: Awaitable[A], /) -> AbstractAsyncContextManager[tuple[asyncio.Future[A]]]: ...
+def run_concurrently(first: Awaitable[A], /) -> AbstractAsyncContextManager[tuple[asyncio.Future[A]]]: ...
 @overload
-def beside(
+def run_concurrently(
     first: Awaitable[A], second: Awaitable[B], /
 ) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], asyncio.Future[B]]]: ...
 @overload
-def beside(*works: Awaitable[A]) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], ...]]: ...
-def beside(*works: Awaitable[Any]) -> Any:
+def run_concurrently(*works: Awaitable[A]) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], ...]]: ...
+def run_concurrently(*works: Awaitable[Any]) -> Any:
     """Run `works` while the block runs. However it is left, all have ended then; what did not end by itself was
     cancelled. Who wants to know how one ended asks its future: a failure is nobody else's."""
-    return _beside(works)
+    return _run_concurrently(works)
 
 
 @asynccontextmanager
-async def _beside(works: tuple[Awaitable[Any], ...]) -> AsyncGenerator[tuple[asyncio.Future[Any], ...]]:
+async def _run_concurrently(
+    works: tuple[Awaitable[Any], ...],
+) -> AsyncGenerator[tuple[asyncio.Future[Any], ...]]:
     futures = tuple(asyncio.ensure_future(work) for work in works)
     try:
         yield futures
@@ -60,11 +62,11 @@ async def end(*works: asyncio.Future[Any] | None) -> None:
     await asyncio.gather(*running, return_exceptions=True)
 
 
-async def apart(work: Awaitable[A]) -> A:
+async def run_isolated(work: Awaitable[A]) -> A:
     """The result of work in a task of its own, for who goes on when it has failed. Before Python 3.13 a task group that
     ends with an error drops that its task was cancelled at the same moment: whoever waits here is cancelled all the
     same."""
-    async with beside(work) as (doing,):
+    async with run_concurrently(work) as (doing,):
         await until_first(doing)
         return doing.result()
 
@@ -76,7 +78,7 @@ async def until_first(*futures: asyncio.Future[Any], timeout: float | None = Non
 
 async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | None:
     """The result of `work`, or None when one of the others has ended before."""
-    async with beside(work, *others) as futures:
+    async with run_concurrently(work, *others) as futures:
         await until_first(*futures)
         own: asyncio.Future[Any] = futures[0]
         return own.result() if own.done() else None
@@ -94,7 +96,7 @@ async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
 
 async def until_terminated(work: Awaitable[None]) -> None:
     """A process's whole work: until it ends, or SIGTERM cancels it."""
-    async with beside(work) as (doing,):
+    async with run_concurrently(work) as (doing,):
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, doing.cancel)
         await until_first(doing)
         if not doing.cancelled():
@@ -173,7 +175,7 @@ async def ending(process: asyncio.subprocess.Process) -> AsyncGenerator[asyncio.
 
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
     """The results of two works at the same time; when one fails, the other is cancelled, and has ended."""
-    async with beside(first, second) as futures:
+    async with run_concurrently(first, second) as futures:
         return await asyncio.gather(*futures)
 
 
@@ -237,9 +239,9 @@ async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> As
         finally:
             over.set()
 
-    async with beside(read(), over.wait()) as (reader, end):
+    async with run_concurrently(read(), over.wait()) as (reader, end):
         while not (over.is_set() and coming.empty()):
-            async with beside(coming.get()) as (first,):
+            async with run_concurrently(coming.get()) as (first,):
                 await asyncio.wait((first, end), return_when=asyncio.FIRST_COMPLETED)
                 found = [first.result()] if first.done() else []
             if found and pause and not over.is_set():
@@ -266,3 +268,8 @@ async def filled(stream: Readable, size: int) -> AsyncGenerator[bytes]:
     except asyncio.IncompleteReadError as end:
         if end.partial:
             yield end.partial
+
+
+# Names from earlier releases.
+beside = run_concurrently
+apart = run_isolated

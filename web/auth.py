@@ -14,7 +14,7 @@ from pyswarm.validation.roles import ROLES
 
 
 @dataclass(frozen=True, slots=True)
-class Person:
+class SignedInUser:
     name: str
     role: PersonRole
     stacks: tuple[str, ...] = ()
@@ -45,11 +45,11 @@ class Authenticator(Protocol):
         PermissionDenied."""
         ...
 
-    async def person(self, session: str, *, anew: bool = False) -> Person | None:
+    async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
         """Whose session that is; None for none that holds. It may be remembered for some seconds, unless `anew`."""
         ...
 
-    def client(self, person: Person) -> Client:
+    def client(self, person: SignedInUser) -> Client:
         """The control API, as this person: what they may not, the manager refuses."""
         ...
 
@@ -57,11 +57,11 @@ class Authenticator(Protocol):
         """The session holds no more."""
         ...
 
-    async def anew(self, person: Person) -> Person | None:
+    async def anew(self, person: SignedInUser) -> SignedInUser | None:
         """The same one with what they may do now; None if they are in no more."""
         ...
 
-    def view(self, person: Person) -> tuple[Hashable, Client]:
+    def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
         """Those who see the same have the same first value. The second shows it, and nothing else, to all of them."""
         ...
 
@@ -75,7 +75,7 @@ class TokenAuth:
     def __init__(self, client: Client, name: str, grants: Sequence[Grant] | None = None) -> None:
         """`grants` are those of a user's context; None is an administrator's."""
         self._client = client
-        self.owner = Person(name, *(highest(grants) if grants is not None else ("admin", ())))
+        self.owner = SignedInUser(name, *(highest(grants) if grants is not None else ("admin", ())))
         self._tokens: set[str] = set()
         self._sessions: set[str] = set()
 
@@ -98,18 +98,18 @@ class TokenAuth:
         self._sessions.add(session)
         return session
 
-    async def person(self, session: str, *, anew: bool = False) -> Person | None:
+    async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
         del anew
         return self.owner if session in self._sessions else None
 
-    def client(self, person: Person) -> Client:
+    def client(self, person: SignedInUser) -> Client:
         del person
         return self._client
 
-    async def anew(self, person: Person) -> Person | None:
+    async def anew(self, person: SignedInUser) -> SignedInUser | None:
         return person
 
-    def view(self, person: Person) -> tuple[Hashable, Client]:
+    def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
         return person, self._client
 
     async def leave(self, session: str) -> None:

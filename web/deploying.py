@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from aiohttp import web
 
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.convergence.wait import MOST_REASONS, NotConverged, Wait, converged, notes, reason_of
@@ -287,10 +287,10 @@ async def progress(call: Call) -> web.StreamResponse:
         raise Invalid("name a service to wait for")
     latest = _Latest()
     async with call.socket() as socket:
-        async with beside(converged(call.client, wanted, call.clock, latest)) as (work,):
+        async with run_concurrently(converged(call.client, wanted, call.clock, latest)) as (work,):
             over = False
             while not over:
-                async with beside(latest.changed.wait()) as (news,):
+                async with run_concurrently(latest.changed.wait()) as (news,):
                     await until_first(work, news)
                 over = work.done()
                 if latest.changed.is_set():

@@ -36,7 +36,7 @@ _PARTS = {"task": "what it runs", "mode": "its mode", "endpoint": "its ports", "
 
 
 @dataclass(slots=True)
-class Narrator:
+class EventFormatter:
     """Tells of events in their order."""
 
     _known: dict[str, Object] = field(default_factory=dict[str, Object])

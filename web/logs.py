@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from aiohttp import web
 
 from pyswarm.api import LogMessage, LogsRequest
-from pyswarm.concurrency import beside, together
+from pyswarm.concurrency import run_concurrently, together
 from pyswarm.errors import Invalid
 from pyswarm.logs.lines import Prefix, chosen, lines
 from web.request import Call, Route, Socket, answer
@@ -166,7 +166,7 @@ async def follow(call: Call) -> web.StreamResponse:
         room = asyncio.Semaphore(AHEAD)
         rows = Rows()
         async with (
-            beside(_taken_in(socket, room)),
+            run_concurrently(_taken_in(socket, room)),
             aclosing(together(_read(call.client, wanted, rows), MOST_TOGETHER, TOGETHER)) as batches,
         ):
             async for batch in batches:

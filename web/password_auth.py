@@ -15,7 +15,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import PermissionDenied
 from pyswarm.objects import Grant
 from pyswarm.transport.rpc import Peer
-from web.auth import Person, highest
+from web.auth import SignedInUser, highest
 
 FRESH = 5.0
 """Seconds for which is remembered who somebody is. What they may do is the managers' to say in any case."""
@@ -24,7 +24,7 @@ REMEMBERED = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class SignedIn(Person):
+class SignedIn(SignedInUser):
     session: str = ""
     grants: tuple[Grant, ...] = ()
 
@@ -44,7 +44,7 @@ class PasswordAuth:
         answer = await self._client.sign_in(given.get("name", ""), given.get("password", ""), source)
         return answer.session
 
-    async def person(self, session: str, *, anew: bool = False) -> Person | None:
+    async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
         if not session.isascii() or not session.isprintable() or not session:
             return None
         now = self._clock.monotonic()
@@ -64,13 +64,13 @@ class PasswordAuth:
         self._known[session] = now, SignedIn(user.name, role, stacks, session, user.grants)
         return self._known[session][1]
 
-    def client(self, person: Person) -> Client:
+    def client(self, person: SignedInUser) -> Client:
         return self._as(person.session if isinstance(person, SignedIn) else "none")
 
-    async def anew(self, person: Person) -> Person | None:
+    async def anew(self, person: SignedInUser) -> SignedInUser | None:
         return await self.person(person.session, anew=True) if isinstance(person, SignedIn) else None
 
-    def view(self, person: Person) -> tuple[Hashable, Client]:
+    def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
         """Who has a role for the whole cluster sees all of it, as this process does."""
         if isinstance(person, SignedIn) and any(not grant.stack for grant in person.grants):
             return "everything", self._client

@@ -17,7 +17,7 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import Background
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.objects import Object, PersonRole
-from web.auth import Authenticator, Person
+from web.auth import Authenticator, SignedInUser
 
 log = logging.getLogger(__name__)
 
@@ -36,7 +36,7 @@ class Call:
     """A request of somebody who may make it. What it gets wrong is raised as Invalid."""
 
     request: web.Request
-    person: Person
+    person: SignedInUser
     auth: Authenticator
     clock: Clock
 

@@ -31,7 +31,7 @@ class _Browser:
         self._drawn = asyncio.Event()
 
     async def write(self, stream: str, data: bytes) -> None:
-        """See `pyswarm.remote.terminal_session.Person`."""
+        """See `pyswarm.remote.terminal_session.TerminalUser`."""
         del stream
         while self._on_the_way > AHEAD:
             self._drawn.clear()
@@ -40,7 +40,7 @@ class _Browser:
         await self._socket.send_bytes(data)
 
     async def read(self) -> bytes:
-        """See `pyswarm.remote.terminal_session.Person`."""
+        """See `pyswarm.remote.terminal_session.TerminalUser`."""
         async for message in self._messages:
             if isinstance(message, bytes):
                 if message:

@@ -11,9 +11,9 @@ from aiohttp import web
 
 from pyswarm.api import EventMessage
 from pyswarm.clock import Clock
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
-from web.auth import Authenticator, Person
+from web.auth import Authenticator, SignedInUser
 from web.request import Call, Route
 from web.watch import INVITED, Watch
 
@@ -26,7 +26,7 @@ class Watches:
         self._clock = clock
         self._watches: dict[Hashable, Watch] = {}
 
-    def of(self, person: Person) -> Watch:
+    def of(self, person: SignedInUser) -> Watch:
         key, client = self._auth.view(person)
         if key not in self._watches:
             self._watches = {each: watch for each, watch in self._watches.items() if not watch.idle}
@@ -44,7 +44,7 @@ AGAIN = 1.0
 KEY = web.AppKey("watches", Watches)
 
 
-def invite(app: web.Application, person: Person) -> None:
+def invite(app: web.Application, person: SignedInUser) -> None:
     """Have the cluster ready for somebody who was given the page's address just now."""
     app[KEY].of(person).begin(INVITED)
 
@@ -68,7 +68,7 @@ async def follow(call: Call) -> web.StreamResponse:
     watch = call.request.app[KEY].of(person)
     async with (
         call.socket() as socket,
-        beside(_changed(call, person)) as (changed,),
+        run_concurrently(_changed(call, person)) as (changed,),
         aclosing(watch.messages()) as messages,
     ):
         async for message in messages:
@@ -78,7 +78,7 @@ async def follow(call: Call) -> web.StreamResponse:
     return socket.response
 
 
-async def _changed(call: Call, person: Person) -> None:
+async def _changed(call: Call, person: SignedInUser) -> None:
     """Returns when they may see something else, or nothing: the managers end what they follow themselves then."""
     while True:
         events = cast(

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from aiohttp import web
 
 from pyswarm.concurrency import together
-from web.event_text import Narrator
+from web.event_text import EventFormatter
 from web.request import Call, Route
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ async def follow(call: Call) -> web.StreamResponse:
 
 
 async def _told(client: Client) -> AsyncGenerator[dict[str, Any]]:
-    narrator = Narrator()
+    narrator = EventFormatter()
     async for event in client.events(after=1):
         if (told := narrator.tell(event)) is not None:
             yield told

@@ -17,7 +17,7 @@ from typing import Any, cast
 from pyswarm.api import EventMessage
 from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
-from pyswarm.concurrency import Background, beside
+from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
 from pyswarm.status import diagnosis
@@ -187,7 +187,7 @@ class Watch:
 
     async def _listen(self) -> None:
         events = cast("AsyncGenerator[EventMessage]", self._client.events(snapshot=True, brief=True))
-        async with aclosing(events), beside(self._age()):
+        async with aclosing(events), run_concurrently(self._age()):
             fresh: list[Object] = []
             async for event in events:
                 if event.action == "synced":

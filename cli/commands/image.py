@@ -17,10 +17,10 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
-    looking,
     no_trunc_option,
     prune_filter_option,
     quiet_option,
+    read_only,
 )
 from cli.builds.submit import build_on
 from cli.commands.completion import complete, complete_images
@@ -174,7 +174,7 @@ def image_rows(found: Sequence[tuple[str, Mapping[str, Any]]], now: float, full:
 @refused_option("--tree", why=ONE_PLATFORM, flag=True)
 @node_option
 @all_nodes_option
-@looking
+@read_only
 async def list_images(
     client: Client,
     repository: str,

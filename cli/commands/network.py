@@ -14,10 +14,10 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
-    looking,
     no_trunc_option,
     prune_filter_option,
     quiet_option,
+    read_only,
 )
 from cli.commands.completion import complete
 from cli.lazy import LazyGroup, refused, refused_option
@@ -177,7 +177,7 @@ def pools(
 @format_option
 @no_trunc_option
 @quiet_option("Only display network IDs.")
-@looking
+@read_only
 async def list_networks(
     client: Client, filters: tuple[str, ...], format: str, no_trunc: bool, quiet: bool
 ) -> None:
@@ -208,7 +208,7 @@ def _row(found: Network, full: bool) -> Struct:
 @click.argument("networks", nargs=-1, required=True, shell_complete=complete("network"))
 @inspect_format_option
 @click.option("-v", "--verbose", is_flag=True, help="Also show services and tasks.")
-@looking
+@read_only
 async def inspect(client: Client, networks: tuple[str, ...], format: str, verbose: bool) -> None:
     """Display detailed information on one or more networks."""
 

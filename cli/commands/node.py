@@ -13,8 +13,8 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
-    looking,
     quiet_option,
+    read_only,
     task_options,
     warn,
 )
@@ -52,7 +52,7 @@ def node() -> None:
 @filter_option
 @format_option
 @quiet_option()
-@looking
+@read_only
 async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List nodes in the cluster."""
     found = await client.nodes(values.filters(filters))
@@ -68,7 +68,7 @@ async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quie
 @click.argument("nodes", nargs=-1, required=True, metavar="self|NODE...", shell_complete=complete("node"))
 @inspect_format_option
 @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
-@looking
+@read_only
 async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more nodes."""
 
@@ -89,7 +89,7 @@ async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_fri
 @node.command()
 @click.argument("nodes", nargs=-1, metavar="[NODE...]", shell_complete=complete("node"))
 @task_options
-@looking
+@read_only
 async def ps(
     client: Client,
     nodes: tuple[str, ...],

@@ -16,8 +16,8 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
-    looking,
     quiet_option,
+    read_only,
 )
 from cli.commands.completion import complete
 from cli.lazy import LazyGroup
@@ -113,7 +113,7 @@ def _ls(noun: Noun[T]) -> click.Command:
     @filter_option
     @format_option
     @quiet_option()
-    @looking
+    @read_only
     async def ls(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
         now = current_app().now()
         shown = [_row(each, now) for each in await noun.found(client, filters)]
@@ -147,7 +147,7 @@ def _inspect(noun: Noun[T]) -> click.Command:
     )
     @inspect_format_option
     @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
-    @looking
+    @read_only
     async def inspect(client: Client, names: tuple[str, ...], format: str, human_friendly: bool) -> None:
         await inspection.inspect(
             names,

@@ -14,8 +14,8 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
-    looking,
     quiet_option,
+    read_only,
     task_options,
     warn,
 )
@@ -70,7 +70,7 @@ async def converge(
 @filter_option
 @format_option
 @quiet_option()
-@looking
+@read_only
 async def list_services(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List services."""
     found, counts = await client.counted(values.filters(filters))
@@ -80,7 +80,7 @@ async def list_services(client: Client, filters: tuple[str, ...], format: str, q
 @service.command()
 @click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
 @task_options
-@looking
+@read_only
 async def ps(
     client: Client,
     services: tuple[str, ...],
@@ -120,7 +120,7 @@ async def show_tasks(
 @click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
 @inspect_format_option
 @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
-@looking
+@read_only
 async def inspect(client: Client, services: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more services."""
     networks = {network.id: network for network in await client.networks()} if human_friendly else {}

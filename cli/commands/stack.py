@@ -15,8 +15,8 @@ from cli.app import (
     current_app,
     filter_option,
     format_option,
-    looking,
     quiet_option,
+    read_only,
     task_options,
     warn,
 )
@@ -326,7 +326,7 @@ def config(format: str, skip_interpolation: bool, **options: Any) -> None:
 @stack.command("ls")
 @format_option
 @quiet_option("Only display stack names.")
-@looking
+@read_only
 async def list_stacks(client: Client, format: str, quiet: bool) -> None:
     """List stacks."""
     counts = Counter(
@@ -345,7 +345,7 @@ async def list_stacks(client: Client, format: str, quiet: bool) -> None:
 @filter_option
 @format_option
 @quiet_option()
-@looking
+@read_only
 async def services(client: Client, name: str, filters: tuple[str, ...], format: str, quiet: bool) -> None:
     """List the services in the stack."""
     found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
@@ -361,7 +361,7 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
 @stack.command()
 @stack_argument
 @task_options
-@looking
+@read_only
 async def ps(
     client: Client,
     name: str,

@@ -14,9 +14,9 @@ from cli.app import (
     filter_option,
     format_option,
     inspect_format_option,
-    looking,
     no_trunc_option,
     quiet_option,
+    read_only,
     task_options,
 )
 from cli.commands.completion import complete
@@ -117,7 +117,7 @@ def container_row(
 @no_trunc_option
 @quiet_option("Only display container IDs.")
 @click.option("-s", "--size", is_flag=True, help="Display total file sizes.")
-@looking
+@read_only
 async def ps(
     client: Client,
     everything: bool,
@@ -188,7 +188,7 @@ def task() -> None:
 
 @task.command("ls")
 @task_options
-@looking
+@read_only
 async def list_tasks(
     client: Client,
     filters: tuple[str, ...],
@@ -202,7 +202,7 @@ async def list_tasks(
 @task.command()
 @click.argument("tasks", nargs=-1, required=True, shell_complete=complete("task"))
 @inspect_format_option
-@looking
+@read_only
 async def inspect(client: Client, tasks: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more tasks."""
     networks = {network.id: network for network in await client.networks()}

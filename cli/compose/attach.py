@@ -15,10 +15,10 @@ from cli.compose.logs import Following, Printer
 from cli.compose.services import halt
 from cli.compose.session import Scope, coloured
 from cli.compose.state import Container, containers, exit_code, short_name, slots, stage
-from cli.compose.wait import NotStarted, ill, obstacles, signal_tasks, standing
+from cli.compose.wait import NotStarted, obstacles, signal_tasks, standing, unhealthy_task_ids
 from cli.signals import INTERRUPTS, handling
 from pyswarm.api import LogsRequest
-from pyswarm.concurrency import beside, first_result, until_first
+from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.objects import Service, alive
 
 INTERRUPTED = 130
@@ -61,7 +61,7 @@ class Foreground:
         """Exit code of each task that has ended, by its id."""
         self._first: Container | None = None
         """The container whose end made the others stop."""
-        self._ill = ill(scope.tasks)
+        self._ill = unhealthy_task_ids(scope.tasks)
 
     async def run(self, *works: Awaitable[None]) -> int:
         """Show and wait. `works` run meanwhile, even with no container left; everything ends with their failure."""
@@ -74,7 +74,7 @@ class Foreground:
                 names = (f"{short_name(each)}-{slot}" for each in shown for slot in range(1, slots(each) + 1))
                 click.echo(f"Attaching to {', '.join(names)}")
             following = [log.follow()] if shown else []
-            async with beside(*following, *works) as running:
+            async with run_concurrently(*following, *works) as running:
                 await self._watch(running, stay=bool(works))
                 if shown:
                     await log.drain(1.2)
@@ -139,10 +139,10 @@ class Foreground:
         """Stop everything; kill it when Ctrl-C comes again."""
         services = self._services()
         before = self._interrupts
-        async with beside(halt(self._scope, services, self._grace)) as (stopping,):
+        async with run_concurrently(halt(self._scope, services, self._grace)) as (stopping,):
             while not stopping.done():
                 self._pressed.clear()
-                async with beside(self._pressed.wait()) as (pressed,):
+                async with run_concurrently(self._pressed.wait()) as (pressed,):
                     await until_first(stopping, pressed)
                 if self._interrupts > before:
                     before = self._interrupts

@@ -30,7 +30,7 @@ from cli.parsing import values
 from cli.signals import INTERRUPTS, handling
 from pyswarm.api import ExecStart
 from pyswarm.api.node_commands import Kill
-from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.concurrency import Background, run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.remote import node_client
@@ -310,7 +310,7 @@ class _Foreground:
         SIGINT or SIGTERM is passed on to the command, the second one kills it."""
         ended = False
         try:
-            async with beside(self._work()) as (work,):
+            async with run_concurrently(self._work()) as (work,):
                 with handling(INTERRUPTS, lambda number: self._interrupted(number, work)):
                     code = await work
             ended = True
@@ -347,7 +347,7 @@ class _Foreground:
         if not alive(task.status.state):
             return exit_code(task)
         self._task = task
-        async with beside(self._attached(task), self._failed()) as (streams, failure):
+        async with run_concurrently(self._attached(task), self._failed()) as (streams, failure):
             await until_first(streams, failure)
             return (streams if streams.done() else failure).result()
 

@@ -159,7 +159,7 @@ def unhealthy(
     return found
 
 
-def ill(tasks: Iterable[Task]) -> set[str]:
+def unhealthy_task_ids(tasks: Iterable[Task]) -> set[str]:
     """Ids of the tasks that are, or ended, unhealthy."""
     return {each.id for each in tasks if each.status.health == "unhealthy"}
 
@@ -219,7 +219,7 @@ async def until_started(
     """Return when every container of the services has started, with a line for each. Raises NotStarted, also when
     what is left has fitted nowhere for a while, or fails each time. `before` (see `standing_before`) is given by who
     makes containers."""
-    former = ill(scope.tasks)
+    former = unhealthy_task_ids(scope.tasks)
     told: set[str] = set()
     patience = moved = asyncio.get_running_loop().time()
     patience += PATIENCE

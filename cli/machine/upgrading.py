@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 from cli.machine import legacy_upgrade as older
 from cli.machine.packages import Packages
 from node_agent.self_update import packing
-from pyswarm.api.node_commands import DescribeProgram, Judge, TakePackage
+from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
 from pyswarm.api.node_commands import Upgrade as Install
 from pyswarm.clock import Clock
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Node, NodeState, TaskState
 from pyswarm.remote.node_client import CHUNK, Say, ask
@@ -106,7 +106,7 @@ class Upgrade:
                 )
         steps: list[Step] = []
         refused: list[str] = []
-        async with beside(*map(self._prepared, old)) as preparing:
+        async with run_concurrently(*map(self._prepared, old)) as preparing:
             for found in asyncio.as_completed(preparing):
                 step = await found
                 if isinstance(step, Step):
@@ -169,7 +169,7 @@ class Upgrade:
         trouble = await self._until(lambda: self._trouble(step, working), self._patience)
         if trouble:
             await self._take_back(step, trouble)
-        await ask(self._client, Judge(good=True), node=step.node.id)
+        await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
         await self._until(lambda: self._unsettled(step), BACK_WITHIN)
         if step.older:
             await older.clean(self._client, step.node)
@@ -180,7 +180,7 @@ class Upgrade:
     async def _take_back(self, step: Step, trouble: str) -> None:
         """Have the node go back to what it had. It does so by itself, too, where its agent does not answer."""
         with contextlib.suppress(PyswarmError):
-            await ask(self._client, Judge(good=False, text=trouble), node=step.node.id)
+            await ask(self._client, ConfirmUpgrade(good=False, text=trouble), node=step.node.id)
         lost = await self._until(lambda: self._unsettled(step), self._patience + BACK_WITHIN)
         if lost:
             raise self._not_upgraded(step, f"does not answer ({lost})", trouble)

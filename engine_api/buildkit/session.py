@@ -19,7 +19,7 @@ import grpc
 import grpc.aio
 
 from engine_api.buildkit.pb import messages_pb2 as pb
-from pyswarm.concurrency import beside, first_result, until_first
+from pyswarm.concurrency import first_result, run_concurrently, until_first
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.images.references import serving_host
 
@@ -143,7 +143,10 @@ class _Transfer:
 
     async def entries(self) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
         """When everything is here, it says so, and hears it."""
-        async with beside(self._receive()) as (receiving,), aclosing(self._entries(receiving)) as entries:
+        async with (
+            run_concurrently(self._receive()) as (receiving,),
+            aclosing(self._entries(receiving)) as entries,
+        ):
             async for entry in entries:
                 yield entry
             await self._call.write(pb.Packet(type=pb.Packet.FIN))
@@ -172,7 +175,7 @@ class _Transfer:
         """The queue's next entry; raises what ended the transfer if none will come."""
         if not queue.empty():
             return queue.get_nowait()
-        async with beside(queue.get()) as (waiting,):
+        async with run_concurrently(queue.get()) as (waiting,):
             await until_first(waiting, receiving)
             if not waiting.done():
                 receiving.result()

@@ -16,7 +16,7 @@ import grpc
 import grpc.aio
 
 from engine_api.http.streams import Taken
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Unavailable
 
 CHUNK = 64 * 1024
@@ -39,7 +39,7 @@ class Hijacked:
     async def join(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Pass everything on, both ways, until one side ends."""
         try:
-            async with beside(_pour(self._reader, writer), _pour(reader, self._writer)) as ways:
+            async with run_concurrently(_pour(self._reader, writer), _pour(reader, self._writer)) as ways:
                 await until_first(*ways)
         finally:
             self._over.set()

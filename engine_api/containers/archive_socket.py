@@ -19,7 +19,7 @@ from aiohttp import web
 from engine_api.http import raw_body
 from engine_api.http.request import Call
 from pyswarm.api.node_commands import ReadFiles, WriteFiles
-from pyswarm.concurrency import beside, filled, until_first
+from pyswarm.concurrency import filled, run_concurrently, until_first
 from pyswarm.remote import node_client
 
 CHUNK = 256 << 10
@@ -57,7 +57,7 @@ async def write(call: Call, asked: WriteFiles) -> bool:
         if connection is None:
             return False
         with raw_body.lent(call.request) as chunked:
-            async with beside(_feed(call, connection, chunked)):
+            async with run_concurrently(_feed(call, connection, chunked)):
                 await answer
     return True
 
@@ -84,7 +84,7 @@ async def _meeting(
     """Ask the agent to come to a socket: its connection, None where it has answered without coming; and its answer."""
     async with _listening(call.backend.config.run) as (name, listening):
         question = node_client.ask(call.client, replace(asked, socket=name))
-        async with beside(question, _accepted(listening)) as (answer, coming):
+        async with run_concurrently(question, _accepted(listening)) as (answer, coming):
             await until_first(answer, coming)
             with coming.result() if coming.done() else nullcontext() as connection:
                 yield connection, answer

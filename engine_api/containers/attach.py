@@ -19,12 +19,12 @@ from engine_api.http.streams import Connection, Socket
 from pyswarm.api import ExecStart, LogsRequest
 from pyswarm.api.node_commands import Resize
 from pyswarm.client import Client
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Task, TaskState, terminal
 from pyswarm.remote import node_client
 from pyswarm.remote.detach_keys import DETACH_KEYS, Keys
-from pyswarm.remote.terminal_session import Person, Session
+from pyswarm.remote.terminal_session import Session, TerminalUser
 from pyswarm.specs import ContainerSpec
 
 LAST_WORDS = 1.0
@@ -83,7 +83,7 @@ async def _attachable(call: Call) -> Container:
     return container
 
 
-async def _join(call: Call, container: Container, peer: Person, *, stream: bool) -> None:
+async def _join(call: Call, container: Container, peer: TerminalUser, *, stream: bool) -> None:
     if call.flag("logs"):
         await _say_again(call.client, container, peer)
     in_container(call, container, "attach")
@@ -116,7 +116,7 @@ async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: Contain
     if spec.stdin_once or spec.tty:
         await talking
         return
-    async with beside(talking, heard.silent.wait()) as (talk, silent):
+    async with run_concurrently(talking, heard.silent.wait()) as (talk, silent):
         await until_first(talk, silent)
         await until_first(talk, timeout=LAST_WORDS)
         if talk.done():
@@ -126,7 +126,7 @@ async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: Contain
 class Heard:
     """A client, and how many bytes of each stream it was sent."""
 
-    def __init__(self, peer: Person) -> None:
+    def __init__(self, peer: TerminalUser) -> None:
         self._peer = peer
         self.sent: Counter[str] = Counter()
         self.silent = asyncio.Event()
@@ -161,7 +161,7 @@ def _logs_of(container: Container) -> LogsRequest:
     return LogsRequest(services=(container.id,)) if by_hand else LogsRequest(tasks=(container.id,))
 
 
-async def _say_again(client: Client, container: Container, peer: Person) -> None:
+async def _say_again(client: Client, container: Container, peer: TerminalUser) -> None:
     """What the container has said so far."""
     async for message in client.logs(_logs_of(container)):
         if not message.warning:

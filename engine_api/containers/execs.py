@@ -21,7 +21,7 @@ from pyswarm.api import FOLLOWED, ExecInputMessage, ExecStart
 from pyswarm.api.node_commands import CheckUser
 from pyswarm.client import Client
 from pyswarm.clock import RandomIds
-from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.concurrency import Background, run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Task
 from pyswarm.remote import node_client
@@ -74,7 +74,7 @@ class Execs:
         begun = asyncio.Event()
         work = self._detached.start(_left_alone(client, asked, begun), f"exec {asked.id}")
         asked.running = True
-        async with beside(begun.wait()) as (waiting,):
+        async with run_concurrently(begun.wait()) as (waiting,):
             await until_first(work, waiting)
         if work.done():
             work.result()

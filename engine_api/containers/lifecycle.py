@@ -37,7 +37,7 @@ from pyswarm.api.node_commands import (
     UpdateContainer,
 )
 from pyswarm.client import Client
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
@@ -124,7 +124,7 @@ async def wait(call: Call) -> web.StreamResponse:
 
 async def _until_removed(client: Client, container: Container, service: Service) -> TaskStatus:
     """The last status of a container that is removed; one that is to go at its end is removed here."""
-    async with beside(end(client, container), removal(client, service)) as (ended, gone):
+    async with run_concurrently(end(client, container), removal(client, service)) as (ended, gone):
         await until_first(ended, gone)
         if ended.done() and container.auto_remove:
             with suppress(NotFound):
@@ -171,7 +171,7 @@ def _grace(call: Call) -> float | None:
 
 async def _stop(client: Client, container: Container, grace: float | None, how: str) -> None:
     """Stop a container by the signal `how` ("": its own), and return when it has ended."""
-    async with beside(end(client, container)) as (ended,):
+    async with run_concurrently(end(client, container)) as (ended,):
         if container.service is not None:
             if container.task is not None and (how or grace is not None):
                 asked = StopLike(task=container.task.id, signal=how, timeout=grace)
@@ -212,7 +212,7 @@ async def kill(call: Call) -> web.Response:
     if number != SIGKILL:
         await signal(call.client, container, name)
         return done(204)
-    async with beside(end(call.client, container)) as (ended,):
+    async with run_concurrently(end(call.client, container)) as (ended,):
         await signal(call.client, container, name)
         if container.service is not None and container.spec.restart.condition != "none":
             # docker does not restart what was killed by hand

@@ -25,7 +25,7 @@ from engine_api.structs.fields import Json
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.api.node_commands import Changes, InspectImage, Stats, Top
 from pyswarm.client import Client, whole_lines
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.references import parse, tagged
 from pyswarm.logs.position import Position
@@ -177,9 +177,9 @@ async def _pieces(client: Client, container: Container, request: LogsRequest) ->
 async def _until_its_end(
     client: Client, container: Container, lines: AsyncGenerator[LogMessage]
 ) -> AsyncGenerator[LogMessage]:
-    async with beside(end(client, container)) as (ended,), aclosing(lines):
+    async with run_concurrently(end(client, container)) as (ended,), aclosing(lines):
         while True:
-            async with beside(anext(lines, None)) as (following,):
+            async with run_concurrently(anext(lines, None)) as (following,):
                 await until_first(following, ended)
             message = None if following.cancelled() else following.result()
             if message is None:

@@ -24,7 +24,7 @@ KEPT = 256
 """Events that are remembered for clients that ask for the past: as many as docker does."""
 
 
-class Deeds:
+class LocalEventBus:
     """Between those who do something and those who listen."""
 
     def __init__(self) -> None:
@@ -56,7 +56,7 @@ class Deeds:
             self._listeners.discard(queue)
 
 
-KEY = web.AppKey("deeds", Deeds)
+KEY = web.AppKey("deeds", LocalEventBus)
 
 
 def in_container(call: Call, container: Container, action: str, **attributes: str) -> None:

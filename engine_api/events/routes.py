@@ -15,9 +15,9 @@ from engine_api.events.local_events import KEY
 from engine_api.events.object_cache import Memory
 from engine_api.events.to_json import Message, checked, passes
 from engine_api.http.request import Call, Route, begun, caller
-from engine_api.resumable_streams import Trouble
+from engine_api.resumable_streams import RetryWindow
 from pyswarm.client import ending
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
 
 PAST = 0.5
@@ -54,7 +54,7 @@ async def events(call: Call) -> web.StreamResponse:
         async with aclosing(_of_the_cluster(call)) as changes:
             await anext(changes, None)  # it may have ended already
             response = await begun(call, "application/json")
-            async with beside(of_clients()):
+            async with run_concurrently(of_clients()):
                 async for message in changes:
                     await _until(past, message["timeNano"], write)
                     await write(message)
@@ -73,7 +73,7 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
     """What the managers' objects tell, whoever leads. The first message is an empty one: from then on nothing is
     missed."""
     since, until = call.moment("since"), call.moment("until")
-    memory, trouble = Memory(), Trouble()
+    memory, trouble = Memory(), RetryWindow()
     if since:
         await memory.recall(call.client)
         memory.begun = True

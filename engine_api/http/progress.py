@@ -13,7 +13,7 @@ from aiohttp import web
 
 from engine_api.http.request import Call
 from pyswarm.api.node_commands import NodeRequest
-from pyswarm.concurrency import beside, filled
+from pyswarm.concurrency import filled, run_concurrently
 from pyswarm.errors import PyswarmError, named
 from pyswarm.remote.node_client import Say, pieces
 
@@ -43,7 +43,7 @@ async def lines(
 ) -> AsyncGenerator[Line]:
     """Do the work: a line for each thing that it says (None: none), then the `last` ones for its result."""
     said: asyncio.Queue[str | None] = asyncio.Queue()
-    async with beside(work(said.put_nowait)) as (working,):
+    async with run_concurrently(work(said.put_nowait)) as (working,):
         working.add_done_callback(lambda _: said.put_nowait(None))
         while (text := await said.get()) is not None:
             if (entry := line(text)) is not None:

@@ -97,7 +97,7 @@ class Socket:
             await self._socket.send_bytes(data)
 
     async def read(self) -> bytes:
-        """See `pyswarm.remote.terminal_session.Person`."""
+        """See `pyswarm.remote.terminal_session.TerminalUser`."""
         message = await self._socket.receive()
         if message.type is WSMsgType.TEXT:
             return str(message.data).encode()

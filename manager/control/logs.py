@@ -15,7 +15,7 @@ from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, View
 from pyswarm.api import Demand, LogMessage, LogsRequest
-from pyswarm.concurrency import Background, beside
+from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, Object, Service, Task, TaskState
@@ -127,7 +127,7 @@ class Source:
         self.controller.observe(observe)
         readers = Background()
         try:
-            async with beside(self._watch(changed, lines, readers)) as (watcher,):
+            async with run_concurrently(self._watch(changed, lines, readers)) as (watcher,):
                 while (line := await lines.get()) is not None:
                     yield line
                 await watcher

@@ -19,7 +19,7 @@ from manager.control import desired, nodes, query, removal, stacks, volumes
 from manager.control.auth import command_permissions
 from manager.control.auth.rbac import Access, access_of, stack_of
 from manager.control.auth.redaction import blanked, box
-from manager.control.auth.users import People, shown, users_of
+from manager.control.auth.users import UserService, shown, users_of
 from manager.control.auth.users import named as named_user
 from manager.control.desired import StillThere
 from manager.control.events import Events
@@ -67,7 +67,7 @@ from pyswarm.api import (
     UpdateRequest,
 )
 from pyswarm.clock import Clock, encode_id
-from pyswarm.concurrency import beside, within
+from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable, named
 from pyswarm.objects import (
     Cluster,
@@ -147,7 +147,7 @@ class Control:
         self._builder = builder
         self._clock = clock
         self._own = info
-        people = People(controller, clock, builder.seal, builder.unseal)
+        people = UserService(controller, clock, builder.seal, builder.unseal)
         self.users, self.save_user, self.remove_user = people.users, people.save_user, people.remove_user
         self.set_password, self.sign_in, self.sign_out = people.set_password, people.sign_in, people.sign_out
         self.events = Events(controller, clock).stream
@@ -455,7 +455,7 @@ class Control:
         demand = Demand(id="", exec=replace(first.start, task=task.id))
         async with (
             self._broker.ask(task.node_id, demand) as conversation,
-            beside(_feed_exec(conversation, messages)),
+            run_concurrently(_feed_exec(conversation, messages)),
         ):
             async for answer in conversation.answers():
                 if answer.reply is not None:
@@ -473,7 +473,7 @@ class Control:
         node_id = (await self._find("node", first.node, peer)).id if first.node else self._own.node_id
         async with (
             self._broker.ask(node_id, Demand(id="", command=replace(first, node=node_id))) as conversation,
-            beside(_feed_command(conversation, messages)),
+            run_concurrently(_feed_command(conversation, messages)),
         ):
             async for answer in conversation.answers():
                 if (reply := answer.reply) is not None:

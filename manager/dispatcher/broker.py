@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from pyswarm.api import AnswerInput, AnswerMessage, Demand
 from pyswarm.clock import IdSource
-from pyswarm.concurrency import beside, first_result
+from pyswarm.concurrency import first_result, run_concurrently
 from pyswarm.errors import NotFound, Unavailable
 
 log = logging.getLogger(__name__)
@@ -181,7 +181,7 @@ class LogBroker:
         if conversation is None or conversation.node_id != node_id or conversation.answered.is_set():
             raise NotFound("no such demand: the asker has gone away")
         conversation.answered.set()
-        async with beside(self._pump(conversation, messages)) as (pump,):
+        async with run_concurrently(self._pump(conversation, messages)) as (pump,):
             async for message in conversation.inputs():
                 yield message
             await conversation.over(pump)

@@ -15,7 +15,7 @@ from pathlib import Path
 from manager.controller import Controller
 from manager.state import Changed, View
 from pyswarm.api import SocketPiece
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import PermissionDenied, Unavailable
 from pyswarm.objects import Node, alive
 from pyswarm.status import docker_socket
@@ -52,7 +52,7 @@ class DockerSocket:
             raise Unavailable(f"the manager's socket for Docker's clients: {error.strerror}") from error
         talks.add(writer)
         try:
-            async with beside(_hand_on(pieces, writer)):
+            async with run_concurrently(_hand_on(pieces, writer)):
                 with contextlib.suppress(ConnectionError):
                     while data := await reader.read(PIECE):
                         yield SocketPiece(data=data)

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from manager.orchestrator.autoscale import Autoscaler, Meter, TaskUse
-from manager.orchestrator.clock_skew import SetBack
+from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer
 from manager.orchestrator.cron import CronOrchestrator
@@ -31,7 +31,7 @@ def reconcilers(use: Mapping[str, TaskUse] | None = None) -> tuple[Reconciler, .
     """The orchestrator's reconcilers, in order. `use` is what the autoscaler goes by: each task's use of the
     machine by task id, kept up to date by the caller; without it nothing is scaled."""
     return (
-        SetBack(),
+        ClockSkewReconciler(),
         HomeFinder(),
         VolumeMoves(),
         VolumeFailover(),

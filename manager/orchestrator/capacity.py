@@ -18,7 +18,7 @@ from pyswarm.objects import NetworkAttachment, Node
 from pyswarm.status.tasks import is_global, wanted
 
 
-class Room:
+class CapacityCheck:
     """Looks for places for one service, with what is on the nodes at one moment."""
 
     def __init__(self, context: ServiceContext) -> None:

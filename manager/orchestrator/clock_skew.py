@@ -24,7 +24,7 @@ _KEY: Key = ("clock", "")
 _Move = Callable[[float], float]
 
 
-class SetBack:
+class ClockSkewReconciler:
     """Keeps the store's times from lying ahead."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:

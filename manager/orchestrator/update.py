@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from manager.orchestrator.capacity import Room
+from manager.orchestrator.capacity import CapacityCheck
 from manager.orchestrator.slots import (
     ROLLED_OUT,
     ServiceContext,
@@ -126,7 +126,7 @@ def _can_go_on(
     if any(task is not None and not running(task) for task in flights):
         return False
     todo = [slot for slot in slots if _outdated(context, slot)]
-    start_first, room = _start_first(context), Room(context)
+    start_first, room = _start_first(context), CapacityCheck(context)
     if not todo or any(not _obstacle(context, room, slot, start_first) for slot in todo):
         return True
     context.wake_at(context.service_key, context.now + PAUSED_LOOK)
@@ -304,7 +304,7 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
         return ""
     places = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
     _say_alone(context)
-    start_first, room, obstacle = _start_first(context), Room(context), ""
+    start_first, room, obstacle = _start_first(context), CapacityCheck(context), ""
     started = 0
     turns = sorted(todo, key=_most_broken_first) if places else []
     for slot in _placeless_last(turns, room) if start_first else turns:
@@ -319,7 +319,7 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
     return "" if started else obstacle
 
 
-def _placeless_last(slots: Sequence[Slot], room: Room) -> Iterator[Slot]:
+def _placeless_last(slots: Sequence[Slot], room: CapacityCheck) -> Iterator[Slot]:
     """A start-first task that fits nowhere stays in flight, and would keep the slots behind it waiting."""
     last: list[Slot] = []
     for slot in slots:
@@ -330,7 +330,7 @@ def _placeless_last(slots: Sequence[Slot], room: Room) -> Iterator[Slot]:
     yield from last
 
 
-def _obstacle(context: ServiceContext, room: Room, slot: Slot, start_first: bool) -> str:
+def _obstacle(context: ServiceContext, room: CapacityCheck, slot: Slot, start_first: bool) -> str:
     """Why what runs in the slot is not stopped for its next task yet; "" when it may be."""
     if not slot.runs:
         return ""
@@ -387,7 +387,7 @@ def _say_alone(context: ServiceContext) -> None:
 def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
     """Where a start-first task finds no place beside the one that it is to follow, it takes that one's: while the
     update waits for it, and later, one after the other, for those that it has given up waiting for."""
-    room, made = Room(context), False
+    room, made = CapacityCheck(context), False
     for slot in slots:
         heir = _waits_beside(context, slot)
         old = [t for t in slot.live if running(t)]

@@ -21,7 +21,7 @@ from manager.raft.versions import shown
 from manager.store.etcd_client import EtcdClient
 from pyswarm.api import JoinRaftRequest, JoinRaftResponse
 from pyswarm.clock import in_step
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Conflict, PermissionDenied, Unavailable
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.transport.rpc import TLS
@@ -72,7 +72,10 @@ async def join(
         config = replace(config, initial_cluster={m.name: m.peer_url for m in answer.members})
     process = EtcdProcess(config, tls())
     await process.start()
-    async with beside(process.supervise(), until_voter(config, tls(), timeout)) as (supervision, voting):
+    async with run_concurrently(process.supervise(), until_voter(config, tls(), timeout)) as (
+        supervision,
+        voting,
+    ):
         try:
             await until_first(supervision, voting)
             (supervision if supervision.done() else voting).result()

@@ -20,7 +20,7 @@ from google.protobuf.message import Message
 from manager.store import Compacted
 from manager.store.etcd_lease import Renewals
 from manager.store.etcd_pb import rpc_pb2 as pb
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import (
     Conflict,
     Fatal,
@@ -202,7 +202,7 @@ class _Endpoint:
         not even answer a question); one that is slow because of a slow disk is not.
         """
         term = self.term
-        async with beside(self.unary(call, request, timeout)) as (sending,):
+        async with run_concurrently(self.unary(call, request, timeout)) as (sending,):
             strikes = 0
             while not sending.done() and strikes < 2:
                 await until_first(sending, timeout=_DOUBT)
@@ -446,7 +446,7 @@ async def _first_connected(endpoints: Sequence[_Endpoint], timeout: float) -> _E
     usable = [each for each in endpoints if not each.closed]
     if not usable:
         return None
-    async with beside(*(each.channel.channel_ready() for each in usable)) as waits:
+    async with run_concurrently(*(each.channel.channel_ready() for each in usable)) as waits:
         await until_first(*waits, timeout=max(timeout, 0))
         pairs = zip(usable, waits, strict=True)
         return next((each for each, wait in pairs if wait.done() and wait.exception() is None), None)

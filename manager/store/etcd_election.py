@@ -22,7 +22,7 @@ from manager.store.layout import (
     Keys,
     successor,
 )
-from pyswarm.concurrency import Background, SingleFlight, beside, unbroken, until_first, within
+from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbroken, until_first, within
 from pyswarm.errors import NotFound, Unavailable
 
 _OBJECTS_A_SECOND, _MOST_PATIENCE = 1000, 10.0
@@ -134,7 +134,10 @@ class Election:
 
     async def _win(self, candidate: str, lease: _Lease, until_gone: UntilGone | None) -> Fence | None:
         """The fence once all older candidates are gone; None if the lease was lost while waiting."""
-        async with beside(self._queue(candidate, lease.id, until_gone), lease.lost.wait()) as (turn, lost):
+        async with run_concurrently(self._queue(candidate, lease.id, until_gone), lease.lost.wait()) as (
+            turn,
+            lost,
+        ):
             await until_first(turn, lost)
             return turn.result() if turn.done() and not lost.done() else None
 
@@ -172,11 +175,11 @@ class Election:
         if until_gone is None:
             await until_deleted
             return
-        async with beside(until_deleted, until_gone(ahead.value.decode())) as (deleted, gone):
+        async with run_concurrently(until_deleted, until_gone(ahead.value.decode())) as (deleted, gone):
             await until_first(deleted, gone)
             if not deleted.done():
                 gone.result()
-                async with beside(self._evict(ahead.lease)):
+                async with run_concurrently(self._evict(ahead.lease)):
                     await deleted
             deleted.result()
 
@@ -313,7 +316,7 @@ class _Lease:
         done = asyncio.get_running_loop().create_future()
         self._wish = silence, done
         self._wished.set()
-        async with beside(self.lost.wait()) as (lost,):
+        async with run_concurrently(self.lost.wait()) as (lost,):
             await until_first(done, lost)
         if self.lost.is_set():
             raise Deposed("this manager does not lead any more")

@@ -32,7 +32,7 @@ from pyswarm.api.node_commands import (
     SettleVolume,
     Still,
 )
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Invalid, Unavailable, named
 from pyswarm.objects import Task, Volume
@@ -140,7 +140,10 @@ class Copy:
             self._asked(self._target, receive, eof=False) as receiving,
             self._asked(self.source, send) as sending,
         ):
-            async with beside(_pass_on(sending, receiving), _result(receiving)) as (passing, taking):
+            async with run_concurrently(_pass_on(sending, receiving), _result(receiving)) as (
+                passing,
+                taking,
+            ):
                 await until_first(passing, taking)
                 if taking.done() and isinstance(taking.exception(), Unavailable):
                     await until_first(passing, timeout=REASON)  # why it broke off, if its source did that

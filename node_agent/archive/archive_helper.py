@@ -32,7 +32,7 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from node_agent.archive.streams import PIECE, Onward, handed_over
+from node_agent.archive.streams import PIECE, ForwardOnlyReader, handed_over
 
 PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
 """What tarfile imports when it meets such an archive: too late, behind the container's root."""
@@ -176,7 +176,7 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) ->
     """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
     if not stat.S_ISDIR(Path(path).stat().st_mode):
         raise Refused("Invalid", "extraction point is not a directory")
-    stream = Onward(source)
+    stream = ForwardOnlyReader(source)
     with tarfile.open(fileobj=stream, mode="r:" if stream.plain() else "r|*", **_WIDE) as tar:
         for member in tar:
             if not keep:

@@ -63,7 +63,7 @@ def target(asked: FilesRequest[Any]) -> Target:
     return Target(task=asked.task)
 
 
-class Reach:
+class ContainerFiles:
     """The files of the containers on this node."""
 
     def __init__(self, paths: Paths, worker: Worker, images: ImagePort, storage: StoragePort) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from node_agent.archive import archive_helper
-from node_agent.archive.container_rootfs import Place, Reach, Target
+from node_agent.archive.container_rootfs import ContainerFiles, Place, Target
 from node_agent.storage.mounts import open_in_root
 from pyswarm.concurrency import ending, filled
 from pyswarm.errors import Conflict, Invalid, named
@@ -30,7 +30,7 @@ _SOCKET = re.compile(r"[0-9a-f]{16}\.files")
 class Files:
     """The files of the containers that are here."""
 
-    def __init__(self, reach: Reach, engine_socket: Path | None = None) -> None:
+    def __init__(self, reach: ContainerFiles, engine_socket: Path | None = None) -> None:
         """`engine_socket`: see `Paths`."""
         self._reach = reach
         self._engine_socket = engine_socket

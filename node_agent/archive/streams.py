@@ -86,7 +86,7 @@ class _Chunks(io.RawIOBase):
         return self._body.readline(_LONGEST_LINE).rstrip()
 
 
-class Onward(io.BufferedReader):
+class ForwardOnlyReader(io.BufferedReader):
     """A stream as a file in which one can go forward. Of a file tarfile hands on what it reads; of a stream it copies
     each piece twice."""
 

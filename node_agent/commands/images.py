@@ -15,7 +15,7 @@ from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
-from node_agent.images.builder import Said
+from node_agent.images.builder import ImageMetadata
 from node_agent.images.listing import ImageSummary
 from node_agent.images.transfer import CHUNK
 from pyswarm.api import node_commands as ask
@@ -202,7 +202,7 @@ class ImageCommands:
                 await exchange.save(work / "files.tar")
             else:
                 await asyncio.to_thread(_download, asked.source, work / "files.tar")
-            said = Said(
+            said = ImageMetadata(
                 name=asked.name,
                 comment=asked.message or f"Imported from {asked.source}",
                 instructions=asked.changes,

@@ -40,7 +40,7 @@ class NodeCommands:
             **on(ask.DescribeProgram, self._describe),
             **on(ask.TakePackage, self._take),
             **on(ask.Upgrade, self._upgrade),
-            **on(ask.Judge, self._judge),
+            **on(ask.ConfirmUpgrade, self._judge),
         }
 
     async def _repair(self, asked: ask.RepairNetwork, exchange: Exchange) -> Sequence[str]:
@@ -70,6 +70,6 @@ class NodeCommands:
             await asyncio.to_thread(self._upgrades.begin, asked.packages, asked.patience)
         return {}
 
-    async def _judge(self, asked: ask.Judge, exchange: Exchange) -> ask.Nothing:
+    async def _judge(self, asked: ask.ConfirmUpgrade, exchange: Exchange) -> ask.Nothing:
         self._upgrades.judge(good=asked.good, text=asked.text)
         return {}

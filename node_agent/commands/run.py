@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from node_agent.commands.exchange import Exchange, Handler, Handlers
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import NodeRequest, read
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, PyswarmError
 
 
@@ -25,7 +25,7 @@ class Commands:
         exchange = Exchange(command, more)
         try:
             asked, handler = self._request(command)
-            async with beside(handler(asked, exchange)) as (work,):
+            async with run_concurrently(handler(asked, exchange)) as (work,):
                 async for reply in exchange.replies(work):
                     yield reply
                 yield NodeReply(kind="result", text=json.dumps(work.result()))

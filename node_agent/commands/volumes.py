@@ -11,7 +11,7 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage.task_storage import Storage
 from node_agent.volumes.backup import Repository
 from node_agent.volumes.copy import TAR
-from node_agent.volumes.freeze import Quieting
+from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.peer_transfer import Target
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
@@ -140,8 +140,8 @@ class VolumeCommands:
         return {"series": await self._storage.moves.restore(repository, asked.snapshot, asked.number)}
 
 
-def _quieting(still: ask.Still) -> Quieting:
-    return Quieting(before=still.get("before", ()), after=still.get("after", ()))
+def _quieting(still: ask.Still) -> FreezeHooks:
+    return FreezeHooks(before=still.get("before", ()), after=still.get("after", ()))
 
 
 def _volume(use: VolumeUse) -> dict[str, Any]:

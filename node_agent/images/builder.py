@@ -46,7 +46,7 @@ _ENDED = re.compile(r"subprocess exited with status \d+")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Said:
+class ImageMetadata:
     """What is said of an image that is made of files."""
 
     name: str = ""
@@ -59,7 +59,7 @@ class Said:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Commit(Said):
+class Commit(ImageMetadata):
     """An image to be made of a container."""
 
     upper: Path
@@ -177,7 +177,7 @@ class Builder:
             image_id, fill, made, f"{OF_CONTAINER}{made.container}; on sha256:{image_id}; "
         )
 
-    async def take(self, files: Path, made: Said) -> str:
+    async def take(self, files: Path, made: ImageMetadata) -> str:
         """Make an image of a root file system's archive (`docker import`); returns its id."""
         if not await asyncio.to_thread(tarfile.is_tarfile, files):
             raise Invalid("this is no archive of files (tar, which may be compressed by gzip, bzip2 or xz)")
@@ -188,7 +188,7 @@ class Builder:
         return await self._filled("scratch", fill, made)
 
     async def _filled(
-        self, base: str, fill: Callable[[str], Awaitable[None]], made: Said, history: str = ""
+        self, base: str, fill: Callable[[str], Awaitable[None]], made: ImageMetadata, history: str = ""
     ) -> str:
         """An image of `base` and what `fill` writes into a container of it; `history` is noted of that step."""
         configured = await self._configured(base, made.instructions) if made.instructions else ""

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Literal
 
 from node_agent.interfaces import ExecEvent, ExecInput
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 
 _PACKET = 1 << 16
 """Bytes that one packet from conmon holds at most, and more."""
@@ -79,7 +79,7 @@ class Attachment:
         """Output as it comes, then the exit code; 0 at once when the client detaches. Closing it leaves the process to
         itself; where it `stays`, the caller lets it `idle` then."""
         try:
-            async with beside(self._feed(source), self._detached.wait()) as (_, detaching):
+            async with run_concurrently(self._feed(source), self._detached.wait()) as (_, detaching):
                 while (data := await self._next(detaching)) is not None:
                     yield ("stderr", data[1:]) if data[0] == _STDERR else ("stdout", data[1:])
                 code = 0 if self._detached.is_set() else await self._code()
@@ -107,7 +107,9 @@ class Attachment:
 
     async def _next(self, detaching: asyncio.Future[Literal[True]]) -> bytes | None:
         """The next packet; None at the end, or when the client detached."""
-        async with beside(asyncio.get_running_loop().sock_recv(self._stream, _PACKET)) as (reading,):
+        async with run_concurrently(asyncio.get_running_loop().sock_recv(self._stream, _PACKET)) as (
+            reading,
+        ):
             await until_first(reading, detaching)
             try:
                 return (reading.result() or None) if reading.done() else None

@@ -24,7 +24,7 @@ from pathlib import Path
 from node_agent.interfaces import ExecEvent, ExecInput
 from node_agent.runtime.processes import writable
 from pyswarm.api import FOLLOWED
-from pyswarm.concurrency import beside, first_result
+from pyswarm.concurrency import first_result, run_concurrently
 from pyswarm.errors import Invalid
 from pyswarm.status.container_state import not_started
 
@@ -187,7 +187,7 @@ class Exec:
         """Output as it comes, then the exit code. Closing it or cancelling its reader kills the command, unless
         it was detached: then the caller lets it `finish`."""
         try:
-            async with beside(self._feed(source)):
+            async with run_concurrently(self._feed(source)):
                 while not self._detached:
                     while self._queue:
                         name, data = self._queue.popleft()

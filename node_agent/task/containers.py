@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from node_agent.archive.container_rootfs import Reach, Target
+from node_agent.archive.container_rootfs import ContainerFiles, Target
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Commit
 from node_agent.runtime import users
@@ -33,7 +33,7 @@ _OPAQUE = "trusted.overlay.opaque"
 class Containers:
     """The containers on this node."""
 
-    def __init__(self, reach: Reach, worker: Worker, runtime: Conmon, images: Images) -> None:
+    def __init__(self, reach: ContainerFiles, worker: Worker, runtime: Conmon, images: Images) -> None:
         self._reach = reach
         self._worker = worker
         self._runtime = runtime

@@ -21,7 +21,7 @@ from node_agent.task.container_health import ContainerHealth
 from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import Health, HealthPolicy, Step, Stopping
 from node_agent.task.preparation import JOINING, Preparation
-from pyswarm.concurrency import beside, first_result, unbroken, until_first
+from pyswarm.concurrency import first_result, run_concurrently, unbroken, until_first
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
@@ -175,7 +175,7 @@ class Supervisor:
 
     async def _breakable(self, work: Coroutine[Any, Any, None]) -> None:
         """Take a step that a wish to stop breaks off. A cancellation of the supervisor itself goes on."""
-        async with beside(work) as (step,):
+        async with run_concurrently(work) as (step,):
             self._work = step
             await until_first(step)
         self._work = None
@@ -215,7 +215,7 @@ class Supervisor:
 
     async def _have_image(self, spec: ContainerSpec, auth: str) -> ImageConfig:
         """Have the image; a pull that takes its time is shown to people."""
-        async with beside(self._images.ensure(spec.image, spec.pull_policy, auth)) as (having,):
+        async with run_concurrently(self._images.ensure(spec.image, spec.pull_policy, auth)) as (having,):
             await until_first(having, timeout=_SLOW_PULL)
             if not having.done():
                 self._set(TaskState.PREPARING, message=f"pulling image {spec.image}")
@@ -392,8 +392,11 @@ class Supervisor:
 
     async def _watch(self) -> None:
         """Until the container has ended, by itself or because it is unhealthy, or was started anew."""
-        async with beside(self._runtime.wait(self.id)) as (waiter,), beside(self._kept()) as (keeper,):
-            async with beside(self._again.wait()) as (again,):
+        async with (
+            run_concurrently(self._runtime.wait(self.id)) as (waiter,),
+            run_concurrently(self._kept()) as (keeper,),
+        ):
+            async with run_concurrently(self._again.wait()) as (again,):
                 await until_first(waiter, keeper, again)
             if not again.cancelled() and not waiter.done() and not keeper.done():
                 keeper.cancel()
@@ -475,7 +478,7 @@ class Supervisor:
         """Stop the container (drain, pre_stop, signal, grace, SIGKILL) and let go of what it held."""
         exit_: Exit | None = None
         if self.container == "started":
-            async with beside(self._runtime.wait(self.id)) as (waiter,):
+            async with run_concurrently(self._runtime.wait(self.id)) as (waiter,):
                 await self._thaw()
                 await self._drain(waiter)
                 await self._pre_stop(waiter)
@@ -491,7 +494,7 @@ class Supervisor:
             self.task, besides=self._node.id
         ):
             return
-        async with beside(self._quiet()) as (quiet,):
+        async with run_concurrently(self._quiet()) as (quiet,):
             await until_first(waiter, quiet, timeout=self._options.drain_delay)
 
     async def _quiet(self) -> None:

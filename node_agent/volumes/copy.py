@@ -27,7 +27,7 @@ from pathlib import Path
 
 from node_agent.volumes.programs import Stream, ended, jailed, output, running, shell
 from node_agent.volumes.store import empty_directory, remove_tree
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
 
 Piece = tuple[str, bytes]
@@ -238,7 +238,7 @@ class VolumeSender:
         with made.names.open("rb") as names:
             async with (
                 jailed(made.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to) as tar,
-                beside(ended(tar, (0, 1), partial(_unread, made))) as (end,),
+                run_concurrently(ended(tar, (0, 1), partial(_unread, made))) as (end,),
             ):
                 yield tar
                 await end

@@ -35,14 +35,14 @@ class Worker(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Quieting:
+class FreezeHooks:
     """What the first task that has the volume runs, for the data's sake."""
 
     before: Sequence[str] = ()
     after: Sequence[str] = ()
 
 
-class Stillness:
+class VolumeFreezer:
     """Freezes whoever has a volume."""
 
     def __init__(self, marks: Path, users: Callable[[str], Sequence[str]], worker: Worker) -> None:
@@ -62,7 +62,7 @@ class Stillness:
             mark.unlink()
 
     @asynccontextmanager
-    async def hold(self, name: str, quieting: Quieting) -> AsyncGenerator[None]:
+    async def hold(self, name: str, quieting: FreezeHooks) -> AsyncGenerator[None]:
         """Nobody writes to the volume for the time of the block. Raises Invalid when a command fails, or when it takes
         too long."""
         tasks = [self._worker.run_of(user) or user for user in self._users(name)]

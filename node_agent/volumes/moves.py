@@ -31,11 +31,11 @@ from node_agent.volumes.copy import (
     digest_of_list,
     flush,
 )
-from node_agent.volumes.freeze import Quieting, Stillness
-from node_agent.volumes.peer_transfer import Coming, Direct, Target
+from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
+from node_agent.volumes.peer_transfer import Direct, ExpectedTransfer, Target
 from node_agent.volumes.store import LocalVolume, VolumeStore, check_name, is_empty, remove_tree
 from pyswarm.clock import Clock
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, Unavailable
 
@@ -50,7 +50,7 @@ class VolumeMoves:
         self._backups = VolumeBackups(root)
         self._users = users
         self._clock = clock
-        self.stillness: Stillness | None = None
+        self.stillness: VolumeFreezer | None = None
         """Set when there is a worker."""
         self.direct: Direct | None = None
         """Set when the agent runs."""
@@ -58,7 +58,13 @@ class VolumeMoves:
         """By volume: a pass that was broken off has ended before anything else is done to the copy."""
 
     async def send(
-        self, name: str, number: str, since: str, still: Quieting | None = None, *, to: Target | None = None
+        self,
+        name: str,
+        number: str,
+        since: str,
+        still: FreezeHooks | None = None,
+        *,
+        to: Target | None = None,
     ) -> AsyncGenerator[Piece]:
         """A pass of a volume: see `VolumeSender`; with `still` of one moment. It comes in pieces when there is no
         straight way `to` the node that expects it. Raises NotFound."""
@@ -78,7 +84,7 @@ class VolumeMoves:
                 async with sender.making(number, since, hold, in_use=in_use) as made:
                     await self.direct.send(connection, sender, made)
 
-    def _hold(self, name: str, quieting: Quieting) -> Still:
+    def _hold(self, name: str, quieting: FreezeHooks) -> Still:
         if self.stillness is None:
             raise Unavailable("the agent is just starting")
         return partial(self.stillness.hold, name, quieting)
@@ -86,7 +92,7 @@ class VolumeMoves:
     async def back_up(
         self,
         repository: Repository,
-        quieting: Quieting,
+        quieting: FreezeHooks,
         keep: Mapping[str, str],
         *,
         provisional: bool = False,
@@ -96,7 +102,7 @@ class VolumeMoves:
         hold = self._hold(repository.volume, quieting)
         return await self._backups.save(repository, data, hold, keep, provisional=provisional)
 
-    async def save(self, name: str, quieting: Quieting) -> AsyncGenerator[bytes]:
+    async def save(self, name: str, quieting: FreezeHooks) -> AsyncGenerator[bytes]:
         """The volume as it is at one moment, as a tar archive. Raises NotFound."""
         data = self._store.attach(self._store.get(name))
         async with aclosing(self._backups.archive(name, data, self._hold(name, quieting))) as pieces:
@@ -128,9 +134,9 @@ class VolumeMoves:
         """The same over a connection with the node that has the volume, or in pieces if it has found no way."""
         assert self.direct is not None, "the agent runs"
         async with (
-            self.direct.expect(Coming(node=node, name=name, number=number)) as arrival,
+            self.direct.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
             self._receiving(name, number, since) as receiver,
-            beside(anext(pieces, None)) as (first,),
+            run_concurrently(anext(pieces, None)) as (first,),
         ):
             await until_first(first, arrival)
             if arrival.done():

@@ -25,7 +25,7 @@ from pathlib import Path
 
 from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
 from pyswarm.clock import Clock
-from pyswarm.concurrency import Background, beside, until_first
+from pyswarm.concurrency import Background, run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.transport import pki
 
@@ -44,7 +44,7 @@ _MOST_LINE = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Coming:
+class ExpectedTransfer:
     """A pass that a node is to send."""
 
     node: str
@@ -70,7 +70,7 @@ class Direct:
         self._place = place
         self._clock = clock
         self._threads = ThreadPoolExecutor(MOST, "volume")
-        self._expected: dict[Coming, asyncio.Future[ssl.SSLSocket]] = {}
+        self._expected: dict[ExpectedTransfer, asyncio.Future[ssl.SSLSocket]] = {}
         self._listening = Background()
         """For as long as a pass is expected."""
         self._unreached: dict[str, float] = {}
@@ -79,7 +79,7 @@ class Direct:
     # ------------------------------------------------------------------------------ the end that gets it
 
     @asynccontextmanager
-    async def expect(self, coming: Coming) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
+    async def expect(self, coming: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
         """The connection over which the pass comes, if it does."""
         if not self._expected:
             self._listening.start(self._listen(), "listen for volumes")
@@ -125,7 +125,7 @@ class Direct:
         else:
             arrival.set_result(connection)
 
-    def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, Coming]:
+    def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, ExpectedTransfer]:
         """Whose certificate it is says who sends, not the greeting."""
         caller.settimeout(REACH * 5)
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
@@ -136,7 +136,9 @@ class Direct:
             who = pki.identity(ssl.DER_cert_to_PEM_cert(shown))
             said = json.loads(_line(connection))
             _outlive(connection)
-            return connection, Coming(node=who.node_id, name=str(said["name"]), number=str(said["number"]))
+            return connection, ExpectedTransfer(
+                node=who.node_id, name=str(said["name"]), number=str(said["number"])
+            )
         except BaseException:
             connection.close()
             raise
@@ -234,7 +236,7 @@ async def _moving(
 
 async def _unless_broken(moving: asyncio.Future[None], work: Awaitable[object]) -> None:
     """Do it while a connection's bytes are moving. Raises Unavailable at once when that breaks off."""
-    async with beside(work) as (doing,):
+    async with run_concurrently(work) as (doing,):
         await until_first(doing, moving)
         if moving.done():
             await moving

@@ -651,7 +651,7 @@ class Upgrade(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Judge(NodeRequest[Nothing]):
+class ConfirmUpgrade(NodeRequest[Nothing]):
     """Whether the new version stays, or the former one comes back."""
 
     verb = "node.judge"
@@ -856,3 +856,7 @@ class PruneContainers(NodeRequest[Nothing]):
 
     verb = "container.prune"
     keep: tuple[str, ...] = ()
+
+
+# Names from earlier releases.
+Judge = ConfirmUpgrade

@@ -15,7 +15,7 @@ LATEST = 1.0
 """The same where nothing does: time passes, too, and the stream may be broken."""
 
 
-class News:
+class ChangeNotifier:
     """Listens until it is closed."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
@@ -41,3 +41,7 @@ class News:
 
     async def close(self) -> None:
         await self._listening.end()
+
+
+# Names from earlier releases.
+News = ChangeNotifier

@@ -10,14 +10,14 @@ from typing import Protocol
 
 from pyswarm.api import ExecInputMessage, ExecStart
 from pyswarm.client import Client
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Service, Task, TaskState
 from pyswarm.remote.detach_keys import Keys
 from pyswarm.status.container_state import state
 
 
-class Person(Protocol):
+class TerminalUser(Protocol):
     """Who is joined to a process."""
 
     async def write(self, stream: str, data: bytes) -> None: ...
@@ -41,12 +41,14 @@ class Session:
         if self._begun:
             await self._inputs.put(ExecInputMessage(kind="resize", data=f"{rows}x{cols}".encode()))
 
-    async def talk(self, manager: Client, start: ExecStart, connection: Person, keys: Keys | None) -> int:
+    async def talk(
+        self, manager: Client, start: ExecStart, connection: TerminalUser, keys: Keys | None
+    ) -> int:
         """Join the connection to what `start` asks for, until that ends; its exit code. When the `keys` are typed the
         process is left to itself, and the code is 0."""
         feeding = [self._feed(connection, keys)] if start.stdin else []
         try:
-            async with beside(*feeding), aclosing(manager.exec(self._messages(start))) as messages:
+            async with run_concurrently(*feeding), aclosing(manager.exec(self._messages(start))) as messages:
                 async for message in messages:
                     if message.kind == "exit":
                         return int(message.data or b"0")
@@ -63,7 +65,7 @@ class Session:
         while True:
             yield await self._inputs.get()
 
-    async def _feed(self, connection: Person, keys: Keys | None) -> None:
+    async def _feed(self, connection: TerminalUser, keys: Keys | None) -> None:
         while data := await connection.read():
             data = keys.passed(data) if keys is not None else data
             if data:
@@ -92,3 +94,7 @@ async def running_task(client: Client, name: str) -> Task:
     if state(task) not in ("running", "paused"):
         raise Conflict(f"task {name} is not running: it is {task.status.state.name.lower()}")
     return task
+
+
+# Names from earlier releases.
+Person = TerminalUser

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from node_agent.images.buildah import Images
-from node_agent.images.builder import Said
+from node_agent.images.builder import ImageMetadata
 from node_agent.images.program import Buildah
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import RED, BuildImage, BuildSecret
@@ -505,15 +505,15 @@ async def test_import(lab: Lab, images: Images) -> None:
         link.type, link.linkname = tarfile.SYMTYPE, "busybox"
         archive.addfile(link)
     said = ("ENV A=1", 'CMD ["/bin/sh"]')
-    image_id = await images.take(root, Said(name="root:1", comment="from a file", instructions=said))
+    image_id = await images.take(root, ImageMetadata(name="root:1", comment="from a file", instructions=said))
     config = await images.ensure("root:1", "never", "")
     assert (config.id, config.cmd, "A=1" in config.env) == (image_id, ("/bin/sh",), True)
     assert (await images.mount(config) / "bin" / "sh").readlink() == Path("busybox")
     assert (await images.history("root:1"))[0]["Comment"] == "from a file"
-    bare = await images.take(root, Said())
+    bare = await images.take(root, ImageMetadata())
     assert (await images.inspect(bare))["RepoTags"] == []
     with pytest.raises(Invalid, match="no archive of files"):
-        await images.take(lab.context / "Dockerfile", Said())
+        await images.take(lab.context / "Dockerfile", ImageMetadata())
 
 
 async def test_no_terminal_is_left_open_when_buildah_does_not_start(

@@ -21,7 +21,7 @@ from manager.store import Put, Store, backup
 from manager.store.etcd_client import PUT, STATUS
 from manager.store.etcd_pb import rpc_pb2 as pb
 from manager.store.layout import in_parts
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, NotFound, Unavailable
 from pyswarm.transport.pki import KeyPair
 from pyswarm.transport.wire import with_version
@@ -223,7 +223,10 @@ async def test_endpoints_are_the_voters_with_ours_first(group: Group) -> None:
     second = await group.join()
     await when_ready(lambda: group.membership().add("m3", "https://127.0.0.13:1"))
     store = group.store()
-    async with beside(Membership(store.client).follow(second.config.local_endpoint)), asyncio.timeout(5):
+    async with (
+        run_concurrently(Membership(store.client).follow(second.config.local_endpoint)),
+        asyncio.timeout(5),
+    ):
         while store.client.endpoints[0] != second.config.local_endpoint:  # noqa: ASYNC110
             await asyncio.sleep(0.02)
     endpoints = list(store.client.endpoints)

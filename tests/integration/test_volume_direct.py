@@ -12,9 +12,9 @@ import pytest
 
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
 from node_agent.volumes.moves import VolumeMoves
-from node_agent.volumes.peer_transfer import Coming, Direct, Target
+from node_agent.volumes.peer_transfer import Direct, ExpectedTransfer, Target
 from pyswarm.clock import SystemClock
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.transport import pki
 
@@ -50,12 +50,12 @@ class Pair:
         return await self.ends[sender].reach(to, "data", "1")
 
     async def take(self, *, whole: bool = True) -> None:
-        async with self.ends["two"].expect(Coming(node="one", name="data", number="1")) as arrival:
+        async with self.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
             await self.receiver.prepare(whole=whole)
             await self.ends["two"].take(await arrival, self.receiver)
 
     async def bring(self, number: str, since: str = "") -> None:
-        async with beside(self.take(whole=not since)) as (taking,):
+        async with run_concurrently(self.take(whole=not since)) as (taking,):
             connection = await self.reach()
             assert connection is not None
             async with self.sender.making(number, since) as made:
@@ -78,7 +78,7 @@ async def test_passes_go_from_node_to_node(pair: Pair) -> None:
 
 
 async def test_only_the_two_that_are_meant_talk(pair: Pair) -> None:
-    async with pair.ends["two"].expect(Coming(node="one", name="data", number="1")) as arrival:
+    async with pair.ends["two"].expect(ExpectedTransfer(node="one", name="data", number="1")) as arrival:
         assert await pair.reach(node="three") is None, "the other end is not who was meant"
         stranger = await pair.reach(sender="three")
         assert stranger is not None
@@ -89,7 +89,7 @@ async def test_only_the_two_that_are_meant_talk(pair: Pair) -> None:
 
 
 async def test_what_breaks_off_is_no_pass(pair: Pair) -> None:
-    async with beside(pair.take()) as (taking,):
+    async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
         connection.sendall(b"0\nthe beginning of an archive")
@@ -99,7 +99,7 @@ async def test_what_breaks_off_is_no_pass(pair: Pair) -> None:
 
 
 async def test_the_end_that_fails_says_why(pair: Pair) -> None:
-    async with beside(pair.take()) as (taking,):
+    async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
         with connection:
@@ -110,7 +110,7 @@ async def test_the_end_that_fails_says_why(pair: Pair) -> None:
 
 
 async def test_a_pass_that_nobody_takes_any_more_ends(pair: Pair) -> None:
-    async with beside(pair.take()) as (taking,):
+    async with run_concurrently(pair.take()) as (taking,):
         connection = await pair.reach()
         assert connection is not None
         async with asyncio.timeout(10), pair.sender.making("1") as made:

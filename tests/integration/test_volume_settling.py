@@ -11,7 +11,7 @@ import pytest
 
 from node_agent.volumes import LocalVolume, VolumeStore
 from node_agent.volumes.copies import VolumeCopies
-from node_agent.volumes.freeze import Quieting, Stillness
+from node_agent.volumes.freeze import FreezeHooks, VolumeFreezer
 from node_agent.volumes.moves import VolumeMoves
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -153,8 +153,8 @@ class Worker:
 async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
     users: Sequence[str] = ("gone", "a", "b")
     worker = Worker()
-    stillness = Stillness(tmp_path / "still", lambda name: users, worker)
-    async with stillness.hold("data", Quieting(before=["lock"], after=["unlock"])):
+    stillness = VolumeFreezer(tmp_path / "still", lambda name: users, worker)
+    async with stillness.hold("data", FreezeHooks(before=["lock"], after=["unlock"])):
         worker.said.append("now")
         copy = (tmp_path / "still" / "data.json").read_text()
     said = ["lock in a", "freeze a", "freeze b", "now", "let go a", "let go b", "unlock in a"]
@@ -163,7 +163,7 @@ async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
 
     worker.said.clear()
     with pytest.raises(Invalid, match="before exited 1"):
-        async with stillness.hold("data", Quieting(before=["false"], after=["unlock"])):
+        async with stillness.hold("data", FreezeHooks(before=["false"], after=["unlock"])):
             raise AssertionError("nobody stands still")
     assert worker.said == ["false in a"]
 
@@ -183,7 +183,7 @@ async def test_whoever_was_just_frozen_goes_on_when_the_copy_is_broken_off(tmp_p
 
     worker = Interrupted()
     with pytest.raises(asyncio.CancelledError):
-        async with Stillness(tmp_path / "still", lambda name: ["a"], worker).hold("data", Quieting()):
+        async with VolumeFreezer(tmp_path / "still", lambda name: ["a"], worker).hold("data", FreezeHooks()):
             raise AssertionError("it was broken off")
     assert worker.said == ["freeze a", "let go a"]
 

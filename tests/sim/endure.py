@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from pyswarm.objects import NodeState, Service, Task, TaskState, alive
 from pyswarm.specs import Dependency
-from pyswarm.status.convergence.deadline import Patience
+from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import assess
 from pyswarm.status.up_to_date import Known
 from pyswarm.validation.constraints import node_matches
@@ -105,7 +105,7 @@ class Commands:
     """A command for each service that waits until it has converged, as `service update` does."""
 
     sim: SimCluster
-    patience: dict[str, Patience] = field(default_factory=dict[str, Patience])
+    patience: dict[str, ProgressDeadline] = field(default_factory=dict[str, ProgressDeadline])
     ended: dict[str, str] = field(default_factory=dict[str, str])
     """How, by service."""
 
@@ -116,7 +116,7 @@ class Commands:
         by_service = world.by_service()
         for service in list(world.services.values()):
             found = assess(service, by_service.get(service.id, ()), now, known)
-            patience = self.patience.setdefault(service.id, Patience(now))
+            patience = self.patience.setdefault(service.id, ProgressDeadline(now))
             reason = patience.over([found], [service], now)
             if found.verdict != "going" or reason or found.works:
                 self.ended.setdefault(service.id, reason or found.verdict)

@@ -170,7 +170,7 @@ MUTANTS: dict[str, Bug] = {
     "a command has its own idea of what is up to date": _set(progress, "Matcher", _Pedant),
     "a slot that fits nowhere holds up the update": _set(update, "fits_nowhere", _always(False)),
     "start-first waits for room that the old task has": _set(update, "_make_room", _always(None)),
-    "an update stops what nothing can follow": _set(capacity.Room, "without", _always("")),
+    "an update stops what nothing can follow": _set(capacity.CapacityCheck, "without", _always("")),
     "an update that was paused for want of a place stays so": _set(update, "held_up", _always(False)),
     "a successor waits for nodes that are down": _set(slots, "node_lost", _always(False)),
     "a command waits for nodes that are paused": _set(

@@ -29,7 +29,7 @@ from compose.load import load_project
 from compose.project import Project
 from pyswarm.api import LogMessage
 from pyswarm.client import Client
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Cluster, Meta, Node, Service, Task, TaskState, TaskStatus
 from pyswarm.specs import Dependency, Mount, RestartPolicy
@@ -652,7 +652,7 @@ async def test_the_end_of_the_grace_period_is_not_slept_through(
         scope = Scope(client, App(), "shop")
         await scope.refresh()
         ids = [each.id for each in scope.services]
-        async with beside(compose_wait.until_ended(scope, ids, grace=1.0, verb="Stopped")):
+        async with run_concurrently(compose_wait.until_ended(scope, ids, grace=1.0, verb="Stopped")):
             await killed.wait()
 
 

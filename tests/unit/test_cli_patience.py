@@ -6,7 +6,7 @@ import pytest
 
 from pyswarm.objects import Service
 from pyswarm.specs import ServiceSpec, UpdateConfig
-from pyswarm.status.convergence.deadline import FAILS, FITS_NOWHERE, NOT_THERE, STANDSTILL, Patience
+from pyswarm.status.convergence.deadline import FAILS, FITS_NOWHERE, NOT_THERE, STANDSTILL, ProgressDeadline
 from pyswarm.status.convergence.progress import Lagging, Progress
 
 WEB = Service(id="s", spec=ServiceSpec(name="web", update=UpdateConfig(progress_deadline=100.0, monitor=0.0)))
@@ -21,25 +21,25 @@ def left(needs: str, running: int = 1, state: str = "pending", verb: str = "runn
     ("needs", "says"), [("place", FITS_NOWHERE), ("deploy", NOT_THERE), ("repair", FAILS), ("service", "")]
 )
 def test_what_somebody_has_to_change_is_not_waited_for(needs: str, says: str) -> None:
-    patience = Patience(0.0)
+    patience = ProgressDeadline(0.0)
     assert patience.over([left(needs)], [WEB], STANDSTILL - 1) == ""
     assert patience.over([left(needs)], [WEB], STANDSTILL) == says
 
 
 def test_as_long_as_something_is_on_its_way_there_is_hope() -> None:
-    patience = Patience(0.0)
+    patience = ProgressDeadline(0.0)
     assert patience.over([left("place"), left("")], [WEB], 40.0) == ""
     assert patience.over([left("place")], [WEB], 60.0) == ""
     assert patience.over([left("place")], [WEB], 70.0) == FITS_NOWHERE
 
 
 def test_a_crash_loop_is_no_progress() -> None:
-    patience = Patience(0.0)
+    patience = ProgressDeadline(0.0)
     for at in range(0, 100, 10):
         assert patience.over([left("", running=at // 10 % 2)], [WEB], at) == ""
     assert "100 s" in patience.over([left("", running=1)], [WEB], 110.0)
 
 
 def test_a_job_may_take_as_long_as_it_takes() -> None:
-    patience = Patience(0.0)
+    patience = ProgressDeadline(0.0)
     assert patience.over([left("", state="running", verb="completed")], [WEB], 1_000.0) == ""

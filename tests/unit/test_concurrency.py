@@ -6,7 +6,15 @@ import asyncio
 
 import pytest
 
-from pyswarm.concurrency import Background, SingleFlight, beside, filled, first_result, together, until_first
+from pyswarm.concurrency import (
+    Background,
+    SingleFlight,
+    filled,
+    first_result,
+    run_concurrently,
+    together,
+    until_first,
+)
 
 
 async def forever(ended):
@@ -24,14 +32,14 @@ async def fails():
 async def test_what_runs_beside_has_ended_when_the_block_is_left():
     ended = []
     with pytest.raises(KeyError):
-        async with beside(forever(ended), forever(ended)):
+        async with run_concurrently(forever(ended), forever(ended)):
             await asyncio.sleep(0)
             raise KeyError("the block's")
     assert ended == [True, True]
 
 
 async def test_a_failure_is_told_to_who_asks():
-    async with beside(fails(), forever([])) as (failing, waiting):
+    async with run_concurrently(fails(), forever([])) as (failing, waiting):
         await until_first(failing, waiting)
         assert failing.done() and not waiting.done()
         with pytest.raises(ValueError, match="own"):
@@ -48,7 +56,7 @@ async def test_the_first_result():
 
 
 async def test_time_is_limited():
-    async with beside(forever([])) as (waiting,):
+    async with run_concurrently(forever([])) as (waiting,):
         await until_first(waiting, timeout=0.01)
         assert not waiting.done()
 

@@ -23,7 +23,7 @@ from pyswarm.api import (
     SessionMessage,
     UpdateStatusRequest,
 )
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Assignments,
@@ -176,7 +176,10 @@ async def test_a_machine_without_an_agent_is_followed_until_it_does_not_answer(
     silent = NodeStatus(state=NodeState.DOWN, answers=True, addr="10.0.0.7")
     former = replace(node("n1"), status=silent)  # a leader before this one found it
     async with leading(objects=[former, node("n2")]) as leader:
-        async with beside(machines.SilentMachines(leader.controller, answering).run()), asyncio.timeout(10):
+        async with (
+            run_concurrently(machines.SilentMachines(leader.controller, answering).run()),
+            asyncio.timeout(10),
+        ):
             while (await leader.node("n1")).status.answers:  # noqa: ASYNC110
                 await asyncio.sleep(0.005)
             assert looks == [{"10.0.0.7"}] * 4, "one silence may be chance"
@@ -195,7 +198,7 @@ async def test_a_machines_end_is_written_down_when_the_store_is_back(monkeypatch
     silent = replace(node("n1"), status=NodeStatus(state=NodeState.DOWN, answers=True, addr="10.0.0.7"))
     async with leading(objects=[silent]) as leader:
         leader.store.refuse(Unavailable("no answer from etcd in time"))
-        async with beside(machines.SilentMachines(leader.controller, nobody).run()) as (following,):
+        async with run_concurrently(machines.SilentMachines(leader.controller, nobody).run()) as (following,):
             while (await leader.node("n1")).status.answers:
                 await until_first(following, timeout=0.005)
                 assert not following.done(), "it would take the manager with it"

@@ -17,7 +17,7 @@ from manager.state import State
 from node_agent.docker_socket.docker_relay import DockerRelay
 from pyswarm.api import SocketPiece
 from pyswarm.clock import SeededIds
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, Service, Task
 from pyswarm.specs import ContainerSpec, Mount, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from pyswarm.status.docker_socket import NODE_LABEL
@@ -97,7 +97,7 @@ def relay_of(leader: Leader, node_id: str, path: Path) -> DockerRelay:
 @asynccontextmanager
 async def serving(relay: DockerRelay, path: Path) -> AsyncGenerator[None]:
     relay.offer(True)
-    async with Engine(path / "engine.sock"), beside(relay.run()):
+    async with Engine(path / "engine.sock"), run_concurrently(relay.run()):
         while not (path / "relay" / "docker.sock").is_socket():  # noqa: ASYNC110
             await asyncio.sleep(0.01)
         yield

@@ -3,7 +3,7 @@
 import asyncio
 
 from pyswarm.client import Client
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.remote import change_notifier
 from pyswarm.specs import VolumeSpec
@@ -19,6 +19,6 @@ async def test_a_change_wakes_also_when_it_came_between_two_waits(tmp_path, monk
             await client.create(VolumeSpec(name="a", labels={"of": "us"}))
             await client.news(ours)
             await client.create(VolumeSpec(name="b"))
-            async with beside(client.news(ours)) as (waiting,):
+            async with run_concurrently(client.news(ours)) as (waiting,):
                 await until_first(waiting, timeout=0.3)
                 assert not waiting.done()

@@ -24,11 +24,11 @@ from pyswarm.errors import Invalid
 from pyswarm.transport.message import own_fields
 
 REQUESTS = sorted(
-    (
+    {
         each
         for each in vars(node_commands).values()
         if inspect.isclass(each) and issubclass(each, NodeRequest) and "verb" in vars(each)
-    ),
+    },
     key=lambda each: each.verb,
 )
 RELEASED = {

@@ -14,7 +14,7 @@ import pytest
 
 from manager.control.auth import command_permissions, passwords, privileges, users
 from manager.control.auth.authorization import Guard
-from manager.control.auth.login_rate_limit import Attempts
+from manager.control.auth.login_rate_limit import LoginRateLimiter
 from manager.control.auth.rbac import NEEDS, RANK, Access, access_of
 from pyswarm.api import (
     METHODS,
@@ -571,7 +571,7 @@ def test_a_password_is_known_by_its_digest(monkeypatch):
 
 
 def test_waits_grow_and_pass():
-    attempts = Attempts()
+    attempts = LoginRateLimiter()
     for now in range(10):
         attempts.failed("ann", "2001:db8::1", float(now))
     with pytest.raises(PermissionDenied, match="in 32 s"):

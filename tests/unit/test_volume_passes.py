@@ -16,7 +16,7 @@ from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeKeeper
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.concurrency import beside
+from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, NodeState, NodeStatus, Secret, Volume, VolumeMove
 from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
@@ -42,7 +42,7 @@ async def test_the_end_that_knows_why_a_pass_broke_off_is_heard(first: str) -> N
     broker = LogBroker(RandomIds())
     unreadable = NodeReply(kind="error", text="tar: a: Cannot open", error_class="Invalid")
     broken = NodeReply(kind="error", text="it ended early", error_class="Unavailable")
-    async with beside(
+    async with run_concurrently(
         _agent(broker, "source", unreadable, 0.0 if first == "source" else 0.1),
         _agent(broker, "target", broken, 0.0 if first == "target" else 0.1),
     ):
@@ -72,7 +72,10 @@ async def test_a_move_that_is_given_up_copies_no_further() -> None:
             pass
         over.release()
 
-    async with asyncio.timeout(5), beside(controller.run(), mover.run(), agent("source"), agent("target")):
+    async with (
+        asyncio.timeout(5),
+        run_concurrently(controller.run(), mover.run(), agent("source"), agent("target")),
+    ):
         await controller.loaded.wait()
         await controller.submit(lambda tx: tx.put(volume))
         for _ in range(2):
@@ -97,7 +100,7 @@ async def test_what_is_being_cleared_away_ends_with_the_lead(monkeypatch: pytest
             ended.set()
 
     monkeypatch.setattr(Copy, "discard", discard)
-    async with asyncio.timeout(5), beside(controller.run(), mover.run()):
+    async with asyncio.timeout(5), run_concurrently(controller.run(), mover.run()):
         await controller.submit(lambda tx: tx.put(volume))
         await controller.submit(lambda tx: tx.put(replace(volume, move=None)))
         await begun.wait()
@@ -131,7 +134,7 @@ async def test_passes_that_get_no_shorter_are_not_repeated(monkeypatch: pytest.M
     volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="source", move=move)
     done = NodeReply(kind="result", text="{}")
     both = _agent(broker, "source", done, 0.1), _agent(broker, "target", done, 0.1)
-    async with asyncio.timeout(5), beside(controller.run(), mover.run(), *both):
+    async with asyncio.timeout(5), run_concurrently(controller.run(), mover.run(), *both):
         await controller.loaded.wait()
         await controller.submit(lambda tx: tx.put(volume))
         await copied.wait()
@@ -166,7 +169,7 @@ async def test_backups_to_the_same_place_take_turns() -> None:
                 group.create_task(back_up(demand))
 
     backup = BackupSpec(to="/backups", secret="key", every=3600.0)
-    async with asyncio.timeout(5), beside(controller.run(), keeper.run(), agent()):
+    async with asyncio.timeout(5), run_concurrently(controller.run(), keeper.run(), agent()):
         await controller.loaded.wait()
         objects = [
             Node(id="n1", status=NodeStatus(state=NodeState.READY)),
@@ -196,7 +199,7 @@ async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest
         Node(id="n1", status=NodeStatus(state=NodeState.READY)),
         Secret(id="s", spec=SecretSpec(name="key")),
     )
-    async with asyncio.timeout(5), beside(controller.run(), keeper.run()):
+    async with asyncio.timeout(5), run_concurrently(controller.run(), keeper.run()):
         await controller.loaded.wait()
         await controller.submit(lambda tx: [tx.put(each) for each in (home, key, volume)])
         await begun.acquire()
@@ -215,7 +218,7 @@ async def test_a_copy_that_has_no_place_is_told_of_until_it_has_one() -> None:
     )
     home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
     volume = Volume(id="v", spec=VolumeSpec(name="data", copies=2), node_id="n1")
-    async with asyncio.timeout(5), beside(controller.run(), keeper.run()):
+    async with asyncio.timeout(5), run_concurrently(controller.run(), keeper.run()):
         await controller.loaded.wait()
         await controller.submit(lambda tx: [tx.put(home), tx.put(volume)])
         await said.get()

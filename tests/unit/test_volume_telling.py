@@ -11,7 +11,7 @@ from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, 
 from pyswarm.remote.volumes import Copy
 from pyswarm.specs import BackupSpec, VolumeSpec
 from tests.unit.test_rest_metrics import samples, value
-from web.event_text import Narrator
+from web.event_text import EventFormatter
 
 SPEC = VolumeSpec(name="data", copies=2, backup=BackupSpec(to="/b", secret="s"))
 DATA = Volume(id="v", spec=SPEC, node_id="n1", copies=(VolumeCopy(node_id="n2", at=5.0),))
@@ -27,7 +27,7 @@ def test_metrics():
 def test_events():
     steps = (DATA, FAILED, replace(DATA, move=VolumeMove(to="n2", group="v")), replace(DATA, node_id="n2"))
     events = [EventMessage(action="update", kind="volume", object=ObjectBox(volume=each)) for each in steps]
-    said = [each["said"] for each in map(Narrator().tell, events)]
+    said = [each["said"] for each in map(EventFormatter().tell, events)]
     assert said[1:] == ["its backup has failed: full", "is moving", "has moved"]
     assert (told(events[1])["error"], told(events[2])["moving"]) == ("full", "copying")
 

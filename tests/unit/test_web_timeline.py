@@ -20,7 +20,7 @@ from pyswarm.objects import (
 )
 from pyswarm.specs import STACK_LABEL, ContainerSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.unit.web_page import page_over
-from web.event_text import Narrator
+from web.event_text import EventFormatter
 
 WEB = Service(
     id="s1",
@@ -80,7 +80,7 @@ def states(*found: TaskStatus) -> list[Task]:
     ],
 )
 def test_changes_in_words(objects: list, said: list[str | None]) -> None:
-    narrator = Narrator()
+    narrator = EventFormatter()
     events = [event("update" if number else "create", obj) for number, obj in enumerate(objects)]
     assert [told and told["said"] for told in map(narrator.tell, events)] == said
 

@@ -33,7 +33,7 @@ class _Failures:
     last: float
 
 
-class Attempts:
+class LoginRateLimiter:
     """Failures by address and by name."""
 
     def __init__(self) -> None:

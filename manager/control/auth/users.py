@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import TypeVar
 
 from manager.control.auth import passwords
-from manager.control.auth.login_rate_limit import Attempts
+from manager.control.auth.login_rate_limit import LoginRateLimiter
 from manager.control.auth.rbac import RANK, access_of, session_digest
 from manager.controller import Controller
 from manager.planner import Transaction
@@ -51,7 +51,7 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@+-]{0,62}")
 _STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
 
-class People:
+class UserService:
     """The part of the Control service that is about users."""
 
     def __init__(
@@ -65,7 +65,7 @@ class People:
         self._clock = clock
         self._seal = seal
         self._unseal = unseal
-        self._attempts = Attempts()
+        self._attempts = LoginRateLimiter()
         self._looking = asyncio.Lock()
         self._waiting = 0
 

@@ -34,7 +34,7 @@ NO_PROGRESS = "Nothing has got further for {:g} s. The managers go on trying; `-
 
 
 @dataclass(slots=True)
-class Patience:
+class ProgressDeadline:
     """Follows what is waited for, from `began` on."""
 
     began: float
@@ -88,3 +88,7 @@ def _deadline(service: Service) -> float:
     config = update_config(service.spec.update)
     said = DEADLINE if config.progress_deadline is None else config.progress_deadline
     return said and said + config.delay + monitor(service)
+
+
+# Names from earlier releases.
+Patience = ProgressDeadline

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pyswarm.api import LogsRequest
 from pyswarm.clock import Clock
-from pyswarm.concurrency import beside, until_first
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task
-from pyswarm.status.convergence.deadline import Patience
+from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import Lagging, Progress, assess, monitor
 from pyswarm.status.up_to_date import Known
 
@@ -122,7 +122,7 @@ async def converged(client: Client, what: Wait, clock: Clock, view: View) -> Non
     is over.
     """
     watched = _Watched(what.services)
-    async with beside(watched.follow(client)) as (follower,):
+    async with run_concurrently(watched.follow(client)) as (follower,):
         await _watch(client, what, clock, watched, view, follower)
 
 
@@ -134,7 +134,7 @@ async def _watch(
     view: View,
     follower: asyncio.Future[None],
 ) -> None:
-    started, patience = clock.monotonic(), Patience(clock.now())
+    started, patience = clock.monotonic(), ProgressDeadline(clock.now())
     stable_since: dict[str, float] = {}
     while True:
         if follower.done():
@@ -166,7 +166,7 @@ async def _watch(
 
 async def _changed(watched: _Watched, follower: asyncio.Future[None]) -> None:
     """Return when something happened, the follower failed, or it is time to look at the clock again."""
-    async with beside(watched.changed.wait()) as (waiter,):
+    async with run_concurrently(watched.changed.wait()) as (waiter,):
         await until_first(waiter, follower, timeout=TICK)
 
 
