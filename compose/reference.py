@@ -1,6 +1,6 @@
-"""What `docs/compose.md` says of attributes, made from the tables that the loader runs by.
+"""What `docs/reference/compose-file.md` says of attributes, made from the tables that the loader runs by.
 
-`python -m compose.reference docs/compose.md` writes it between the two marks in that file.
+`python -m compose.reference docs/reference/compose-file.md` writes it between the two marks in that file.
 """
 
 from __future__ import annotations

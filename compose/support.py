@@ -83,7 +83,8 @@ SUPPORT: Mapping[str, Support] = {
     "services.*.volumes.*.consistency": _warned("it is for Docker Desktop only"),
     "networks.*.driver": _differs(
         "an overlay network reaches every node; another driver is warned and replaced by it, but for `macvlan` and "
-        "`ipvlan` with a `parent` ([machines' own networks](operations.md#containers-on-the-machines-own-network))"
+        "`ipvlan` with a `parent` "
+        "([machines' own networks](../guides/operations.md#containers-on-the-machines-own-network))"
     ),
     "services.*.network_mode": _differs(
         "host and none run; service:x runs, on the node of x; container:x too, for a container of the same file"

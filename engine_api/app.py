@@ -81,7 +81,7 @@ ROUTES: tuple[Route, ...] = (
     *commit.ROUTES,
     *volumes.ROUTES,
 )
-"""All that is served: docs/docker.md lists the same."""
+"""All that is served: docs/reference/docker-compatibility.md lists the same."""
 BEGUN = web.RequestKey("begun", bool)
 """In a request whose answer's head was sent."""
 HEARD = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
@@ -154,7 +154,9 @@ async def _answered(request: web.Request, handler: Next) -> web.StreamResponse:
     except (web.HTTPNotFound, web.HTTPMethodNotAllowed):
         asked = f"{request.method} {request.path}"
         return refusal(
-            404, f"page not found: pyswarm does not serve {asked}: docs/docker.md lists what it does"
+            404,
+            f"page not found: pyswarm does not serve {asked}: "
+            "docs/reference/docker-compatibility.md lists the supported routes",
         )
     except (ConnectionResetError, asyncio.CancelledError):
         raise

@@ -190,7 +190,7 @@ def test_what_goes_in_comes_back(
 
 # ------------------------------------------------------------------------------ what the documentation says of each
 
-PAGE = Path(__file__).parents[2] / "docs" / "docker.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/docker-compatibility.md"
 BY_FORM = {"s": st.just("x"), "i": st.just(7), "b": YES, "[s]": WORDS}
 SPECIAL = {
     **dict.fromkeys(("Memory", "MemoryReservation", "NanoCpus"), st.just(1 << 30)),

@@ -79,4 +79,6 @@ def test_the_documentation_says_which_fields_of_a_service_have_no_effect():
         f"| {outcome} | {', '.join(path.removeprefix('TaskTemplate.') for path in paths)} |"
         for outcome, paths in (("are refused", refused), ("are only shown by `inspect`", unread))
     )
-    assert table in (ROOT / "docs/docker.md").read_text(), f"write into docker.md:\n{table}"
+    assert table in (ROOT / "docs/reference/docker-compatibility.md").read_text(), (
+        f"write into docker-compatibility.md:\n{table}"
+    )

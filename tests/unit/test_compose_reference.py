@@ -14,12 +14,12 @@ from compose.reference import attributes, written
 from compose.support import SUPPORT
 from compose.typed import model
 
-DOCUMENT = Path(__file__).parents[2] / "docs" / "compose.md"
+DOCUMENT = Path(__file__).parents[2] / "docs/reference/compose-file.md"
 
 
 def test_the_documentation_holds_the_table() -> None:
     text = DOCUMENT.read_text()
-    assert written(text) == text, "run `python -m compose.reference docs/compose.md`"
+    assert written(text) == text, "run `python -m compose.reference docs/reference/compose-file.md`"
 
 
 def test_support_names_attributes() -> None:

@@ -1,4 +1,4 @@
-"""docs/docker.md lists what is served of the Engine API."""
+"""docs/reference/docker-compatibility.md lists what is served of the Engine API."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 from engine_api.app import ROUTES
 from engine_api.http.request import Route
 
-PAGE = Path(__file__).parents[2] / "docs" / "docker.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/docker-compatibility.md"
 
 
 def listed(routes: Iterable[Route]) -> str:
