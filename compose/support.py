@@ -84,7 +84,7 @@ SUPPORT: Mapping[str, Support] = {
     "networks.*.driver": _differs(
         "an overlay network reaches every node; another driver is warned and replaced by it, but for `macvlan` and "
         "`ipvlan` with a `parent` "
-        "([machines' own networks](../guides/operations.md#containers-on-the-machines-own-network))"
+        "([machines' own networks](../concepts/networking.md#macvlan-and-ipvlan-containers-on-the-lan))"
     ),
     "services.*.network_mode": _differs(
         "host and none run; service:x runs, on the node of x; container:x too, for a container of the same file"

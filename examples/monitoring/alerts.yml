@@ -1,4 +1,4 @@
-# Alerts for Prometheus over the metrics of pyswarm's managers (docs/guides/operations.md, Metrics): silent on a cluster that is well.
+# Alerts for Prometheus over the metrics of pyswarm's managers (docs/guides/monitoring.md): silent on a cluster that is well.
 groups:
   - name: pyswarm
     rules:

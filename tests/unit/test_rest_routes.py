@@ -24,7 +24,7 @@ def listed(routes: Iterable[Route]) -> str:
         parts = [" ".join([*sorted(methods), path]).rstrip() for path, methods in sorted(paths.items())]
         text = f"/{noun}: ".ljust(16) + "; ".join(parts)
         lines += textwrap.wrap(text, 110, subsequent_indent=" " * 16, break_on_hyphens=False)
-    return textwrap.indent("\n".join(lines), "    ")
+    return "\n".join(lines)
 
 
 def test_the_documentation_lists_every_route() -> None:
