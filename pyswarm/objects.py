@@ -7,7 +7,7 @@ Task states only move forward, on both ladders.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import field
 from enum import IntEnum
 from functools import cache
@@ -80,6 +80,48 @@ class Meta(Message):
     updated_at: float = 0.0
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Argument(Message):
+    """A named value of a `Reason`."""
+
+    name: str
+    value: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reason(Message):
+    """Why an object is in its state. Code decides by `code` and `arguments`; `text` is only for display.
+
+    Create, store and read reasons with `pyswarm.status.reasons`.
+    """
+
+    code: str
+    """A value of `pyswarm.status.codes.Code`, or a code of a newer version."""
+    arguments: tuple[Argument, ...] = ()
+    causes: tuple[Reason, ...] = ()
+    since: float = 0.0
+    """When this code first applied without interruption; 0 for causes, and if unknown."""
+    text: str = ""
+    """As rendered by the version that created the reason, so that every version can display it."""
+
+    def __str__(self) -> str:
+        return self.text or self.code
+
+    def argument(self, name: str) -> str:
+        """Return the value of an argument; "" if it is not set."""
+        return next((each.value for each in self.arguments if each.name == name), "")
+
+    def walk(self) -> Iterator[Reason]:
+        """Yield this reason, then its causes, depth first."""
+        yield self
+        for cause in self.causes:
+            yield from cause.walk()
+
+    def find(self, code: str) -> Reason | None:
+        """Return this reason or the first of its causes that has the code."""
+        return next((each for each in self.walk() if each.code == code), None)
+
+
 # ---------------------------------------------------------------------------------------------- nodes
 
 
@@ -144,6 +186,8 @@ class NodeStatus(Message):
     """When `state` was entered."""
     answers: bool = False
     """Of a node that is DOWN: whether its machine still answers, so that its containers may run on without an agent."""
+    reason: Reason | None = None
+    """Why the node is not ready; `message` is its text."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -237,6 +281,12 @@ class UpdateStatus(Message):
     """Not before this time does the next batch start (delay and monitor)."""
     total: int = 0
     """Slots that the update found to replace when it started: failures count against them."""
+    reason: Reason | None = None
+    """What the update is doing, with what holds it up or made it fail as the cause; `message` begins with its text."""
+    stop_first: Reason | None = None
+    """Why a start-first update stops old tasks first; `message` ends with its text."""
+    rollback_reason: Reason | None = None
+    """Why the rollback began. It is kept after the rollback has completed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -322,6 +372,8 @@ class TaskStatus(Message):
     """Its processes are frozen."""
     image_id: str = ""
     """Of the image that its container is made from, whatever the image's name means by now."""
+    reason: Reason | None = None
+    """Why the task failed or cannot be placed; `err` is its text."""
 
 
 @cache
@@ -370,6 +422,10 @@ class Task(Message):
     rollout: Literal["", "replacing", "filling", "failed", "moving"] = ""
     """Its part in an update: it takes the place of a task that ran (`replacing`) or an empty one (`filling`), follows
     one that failed as such (`failed`), or is the new home of a healthy task that is being rebalanced (`moving`)."""
+    waiting_reason: Reason | None = None
+    """The dependencies that the task is held back for; `waiting_for` is its text."""
+    failing_since: float = 0.0
+    """When the first of the `backoff` consecutive failures happened; 0 outside a crash loop."""
 
     @property
     def short_id(self) -> str:
@@ -460,7 +516,9 @@ class VolumeBackups(Message):
     tried: float = 0.0
     """When the last one began, however it ended."""
     trouble: str = ""
-    """Why that came to nothing."""
+    """The text of `reason`."""
+    reason: Reason | None = None
+    """Why the last backup failed."""
     series: str = ""
     """Tags the backups of one history of the data. `keep` prunes only this series, so a volume that starts empty
     cannot remove the backups of its predecessor. "" until the first backup or restore."""
@@ -483,15 +541,19 @@ class Volume(Message):
     move: VolumeMove | None = None
     """There while it is on its way to another home. Its data are on `node_id` until that is the other node."""
     trouble: str = ""
-    """Why its last move came to nothing."""
+    """The text of `move_reason`."""
     copies: tuple[VolumeCopy, ...] = ()
     copy_trouble: str = ""
-    """Why there are fewer or older copies than the spec asks for."""
+    """The text of `copy_reason`."""
     started_from: float = 0.0
     """Its home was lost, and it went on from a copy of this moment."""
     backups: VolumeBackups = field(default_factory=VolumeBackups)
     stranded: bool = False
     """Whether `trouble` came while its home was being emptied: it is not tried again until that has taken tasks."""
+    move_reason: Reason | None = None
+    """Why its last move or restore failed."""
+    copy_reason: Reason | None = None
+    """Why there are fewer or older copies than the spec asks for."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

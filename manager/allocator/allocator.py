@@ -44,6 +44,8 @@ from pyswarm.objects import (
     VirtualIP,
 )
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
+from pyswarm.status import reasons
+from pyswarm.status.codes import Code
 from pyswarm.status.tasks import live, lost
 
 PENDING_MESSAGE = "pending task scheduling"
@@ -379,8 +381,9 @@ class Allocator:
                 allocated = self._allocate_task(work, task, service)
             except _NotYet as error:
                 self.ledger.let_go(("task", task.id))
-                if task.status.err != str(error):
-                    status = replace(task.status, timestamp=work.now, err=str(error))
+                why = reasons.reason(Code.ALLOCATION_FAILED, detail=error)
+                if not reasons.same(reasons.task_error(task.status), why):
+                    status = reasons.with_error(replace(task.status, timestamp=work.now), why, work.now)
                     work.plan.put(replace(task, status=status))
             else:
                 work.plan.put(allocated)
@@ -420,7 +423,12 @@ class Allocator:
         if ingress is not None and not _no_networks(task.spec):
             wishes.append(NetworkAttachmentSpec(target=ingress.id))
         status = replace(
-            task.status, state=TaskState.PENDING, timestamp=work.now, message=PENDING_MESSAGE, err=""
+            task.status,
+            state=TaskState.PENDING,
+            timestamp=work.now,
+            message=PENDING_MESSAGE,
+            err="",
+            reason=None,
         )
         return replace(task, networks=self._attach_all(work, task, wishes), endpoint=endpoint, status=status)
 

@@ -31,6 +31,8 @@ from pyswarm.specs import (
     NetworkAttachmentSpec,
     ServiceSpec,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
 from pyswarm.validation import validate
 
@@ -199,7 +201,9 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     that it publishes is taken meanwhile."""
     if service.previous_spec is None:
         raise Invalid(f"service {service.spec.name} has no previous version to go back to")
-    update = UpdateStatus(state="rollback_started", started_at=tx.now, message="manually requested rollback")
+    update = UpdateStatus(state="rollback_started", started_at=tx.now)
+    update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
+    update = replace(update, rollback_reason=update.reason)
     changed = _respecified(tx, service, resolved(tx.view, service.previous_spec), update)
     check_ports(tx.view, changed)
     return changed

@@ -10,23 +10,29 @@ from manager.orchestrator.volume_migration import begun, left_behind, together, 
 from manager.orchestrator.volume_replication import copy_on, started_from_copy, too_few, with_new_series
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
-from manager.scheduler.volume_affinity import held_up, leaving, roams, spread_out, writers
+from manager.scheduler.volume_affinity import leaving, roams, spread_out, waiting_for_volume, writers
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
-from pyswarm.status.pending_reasons import way_out
+from pyswarm.status import reasons
+from pyswarm.status.codes import Code
+from pyswarm.status.wording import advice
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     """Say which node has the volume's data; "" for none: it begins anew. NotFound when there is no such node."""
     node_id = query.find(tx.view, "node", node).id if node else ""
     moved = started_from_copy(volume, node_id) if node_id and node_id != volume.node_id else volume
-    changed = replace(moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="")
+    changed = replace(
+        moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="", move_reason=None
+    )
     if volume.node_id not in ("", node_id) and copy_on(volume, node_id) is None:
         changed = with_new_series(changed, tx.view.new_id(), tx.now)
     if volume.move is not None and volume.move.snapshot:
-        changed = replace(changed, trouble="`volume update` has called it off", stranded=False)
+        changed = reasons.with_move_failure(
+            replace(changed, stranded=False), reasons.reason(Code.RESTORE_CANCELLED), tx.now
+        )
     if changed != volume:
         tx.put(changed)
     return changed
@@ -93,7 +99,9 @@ def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) ->
         raise Conflict(f"{refused}: {reason}")
     phase = "copying" if in_use and not leaving(volume) else "stopping"
     move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)
-    restored = replace(volume, node_id=volume.node_id or to.id, move=move, trouble="", anywhere=False)
+    restored = replace(
+        volume, node_id=volume.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False
+    )
     tx.put(restored)
     return restored
 
@@ -126,7 +134,9 @@ def declared_anew(volume: Volume, spec: VolumeSpec) -> Volume:
     if volume.spec.per_node == spec.per_node:
         return replace(volume, spec=spec)
     if spec.per_node:
-        return replace(volume, spec=spec, node_id="", scattered=False, move=None, trouble="")
+        return replace(
+            volume, spec=spec, node_id="", scattered=False, move=None, trouble="", move_reason=None
+        )
     return replace(volume, spec=spec, scattered=False)
 
 
@@ -158,8 +168,8 @@ def _note(view: View, service: Service, mount: Mount) -> str:
         if not reason:
             lack = too_few(view, volume)
             return f"volume {name}: {lack}" if lack else ""
-        text = held_up(view, name, volume.node_id, reason)
-        return f"service {service.spec.name} is {text}: {way_out(text)}"
+        waiting = waiting_for_volume(view, name, volume.node_id, reason)
+        return f"service {service.spec.name} is {waiting}. {advice(waiting)}"
     if service.replicas > 1 and writers(view, name):
         return (
             f"service {service.spec.name}: its {service.replicas} tasks share the volume {name}, on one node; "

@@ -19,6 +19,8 @@ from pyswarm.objects import (
     TaskStatus,
     TaskStatusUpdate,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_node_reason
 from pyswarm.transport.rpc import Peer
 
 
@@ -28,11 +30,11 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
         raise Removed
     state = NodeState.DISCONNECTED if request.going_down else NodeState.READY
     since = tx.now if node.status.state != state else node.status.since
-    why = "its machine is shutting down" if request.going_down else ""
+    why = reason(Code.SHUTTING_DOWN) if request.going_down else None
     changed = replace(
         node,
         description=request.description,
-        status=NodeStatus(state=state, message=why, addr=request.addr, since=since),
+        status=with_node_reason(NodeStatus(state=state, addr=request.addr, since=since), why),
         data_path_addr=request.data_path_addr,
         manager_status=_manager_status(node, request),
     )
@@ -49,12 +51,12 @@ def _manager_status(node: Node, request: SessionRequest) -> ManagerStatus | None
 
 
 def mark_down(
-    tx: Transaction, node_id: str, why: str = "heartbeat failure", *, answers: bool = False
+    tx: Transaction, node_id: str, why: Code = Code.HEARTBEAT_FAILURE, *, answers: bool = False
 ) -> None:
     node = tx.view.get(Node, node_id)
     if node is not None and node.status.state != NodeState.DOWN:
-        status = replace(node.status, state=NodeState.DOWN, message=why, since=tx.now, answers=answers)
-        tx.put(replace(node, status=status))
+        status = replace(node.status, state=NodeState.DOWN, since=tx.now, answers=answers)
+        tx.put(replace(node, status=with_node_reason(status, reason(why))))
 
 
 def still_down(tx: Transaction, left_out: float) -> None:
@@ -68,7 +70,7 @@ def still_down(tx: Transaction, left_out: float) -> None:
 def mark_left(tx: Transaction, node_id: str) -> None:
     node = tx.view.get(Node, node_id)
     going_down = node is not None and node.status.state == NodeState.DISCONNECTED
-    mark_down(tx, node_id, "its machine was shut down" if going_down else "it has left the swarm")
+    mark_down(tx, node_id, Code.SHUT_DOWN if going_down else Code.LEFT_CLUSTER)
 
 
 def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> None:

@@ -9,8 +9,9 @@ from dataclasses import replace
 
 from pyswarm.api import SessionRequest
 from pyswarm.errors import Invalid
-from pyswarm.objects import TaskStatus
+from pyswarm.objects import Reason, TaskStatus
 from pyswarm.transport import wire
+from pyswarm.transport.wire import to_bytes
 
 MAX_BYTES = 256 * 1024
 """Of a whole registration; a node with labels, plugins and two roots has a few thousand."""
@@ -83,11 +84,23 @@ def _host_port(name: str, text: str) -> list[str]:
     return []
 
 
+def _storable(reason: Reason) -> bool:
+    """Return whether an agent's reason is small and flat. Protobuf cannot read back deeply nested messages."""
+    flat = not any(cause.causes for cause in reason.causes)
+    return (
+        flat
+        and all(math.isfinite(each.since) for each in reason.walk())
+        and len(to_bytes(reason)) <= 3 * MAX_WORDS
+    )
+
+
 def believed(status: TaskStatus) -> TaskStatus:
     """What an agent reports of its task, of a size that the store can keep. Raises Invalid for times that are none."""
     times = (status.timestamp, status.started_at, status.finished_at, status.running_since)
     if not all(map(math.isfinite, times)):
         raise Invalid("a task's status carries a time that is none")
+    if status.reason is not None and not _storable(status.reason):
+        status = replace(status, reason=None)
     words = (status.message, status.err, status.container_id, status.unknown)
     if max(map(len, words)) <= MAX_WORDS:
         return status

@@ -30,6 +30,8 @@ from pyswarm.clock import Clock, base36
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
 from pyswarm.objects import Cluster, JoinTokens, Meta, Node, NodeStatus, RootCA, RootRotation
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_node_reason
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import Peer
 
@@ -342,7 +344,7 @@ class CAService:
             id=id,
             spec=spec,
             role=role,
-            status=NodeStatus(addr=request.addr, message="joining", since=now),
+            status=with_node_reason(NodeStatus(addr=request.addr, since=now), reason(Code.JOINING)),
             meta=Meta(created_at=now, updated_at=now),
         )
 

@@ -12,9 +12,11 @@ from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot
 from manager.orchestrator.tasks import blank_task
-from manager.scheduler.filters import Request, explain, reason_against, request_of
+from manager.scheduler.filters import Request, reason_against, request_of
 from manager.scheduler.usage import Usage
-from pyswarm.objects import NetworkAttachment, Node
+from pyswarm.objects import NetworkAttachment, Node, Reason
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import no_suitable_node, reason
 from pyswarm.status.tasks import is_global, wanted
 
 
@@ -23,37 +25,37 @@ class CapacityCheck:
 
     def __init__(self, context: ServiceContext) -> None:
         self._context = context
-        self._elsewhere: dict[Request, str] = {}
+        self._elsewhere: dict[Request, Reason | None] = {}
 
-    def without(self, slot: Slot) -> str:
-        """Why no node would take the slot's next task if the present ones were gone; "" when one would."""
+    def without(self, slot: Slot) -> Reason | None:
+        """Why no node would take the slot's next task if the present ones were gone; None when one would."""
         request = self._request(slot)
         gone = {task.id for task in slot.live}
         for node_id in dict.fromkeys(task.node_id for task in slot.live):
             node = self._context.view.get(Node, node_id)
             if node is not None and not self._reason(request, node, gone):
-                return ""
+                return None
         return self.beside(slot)
 
-    def beside(self, slot: Slot) -> str:
-        """Why no node takes one task more, for this slot; "" when one does."""
+    def beside(self, slot: Slot) -> Reason | None:
+        """Why no node takes one task more, for this slot; None when one does."""
         request = self._request(slot)
         if is_global(self._context.service):
             node = self._context.view.get(Node, slot.node_id)
-            return explain({self._reason(request, node, ()): 1}) if node is not None else "its node is gone"
-        known = self._elsewhere.get(request)
-        if known is None:
-            known = self._elsewhere[request] = self._search(request)
-        return known
+            refusal = self._reason(request, node, ()) if node is not None else reason(Code.NODE_GONE)
+            return refusal and no_suitable_node({refusal: 1})
+        if request not in self._elsewhere:
+            self._elsewhere[request] = self._search(request)
+        return self._elsewhere[request]
 
-    def _search(self, request: Request) -> str:
-        reasons: Counter[str] = Counter()
+    def _search(self, request: Request) -> Reason | None:
+        reasons: Counter[Reason] = Counter()
         for node in self._context.view.nodes():
-            reason = self._reason(request, node, ())
-            if not reason:
-                return ""
-            reasons[reason] += 1
-        return explain(reasons)
+            refusal = self._reason(request, node, ())
+            if refusal is None:
+                return None
+            reasons[refusal] += 1
+        return no_suitable_node(reasons)
 
     def _request(self, slot: Slot) -> Request:
         """What the slot's next task will ask for."""
@@ -61,6 +63,6 @@ class CapacityCheck:
         networks = tuple(NetworkAttachment(network_id=wish.target) for wish in task.spec.networks)
         return request_of(replace(task, networks=networks), self._context.view)
 
-    def _reason(self, request: Request, node: Node, gone: Collection[str]) -> str:
+    def _reason(self, request: Request, node: Node, gone: Collection[str]) -> Reason | None:
         staying = (t for t in self._context.view.tasks_of_node(node.id) if wanted(t) and t.id not in gone)
         return reason_against(request, node, Usage.of(staying))

@@ -98,7 +98,11 @@ def _task(task: Task, back: _Move) -> Task:
         running_since=back(task.status.running_since),
     )
     return replace(
-        task, status=status, not_before=back(task.not_before), window_start=back(task.window_start)
+        task,
+        status=status,
+        failing_since=back(task.failing_since),
+        not_before=back(task.not_before),
+        window_start=back(task.window_start),
     )
 
 

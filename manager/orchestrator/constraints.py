@@ -18,6 +18,8 @@ from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
 from pyswarm.specs import GenericResource
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
 from pyswarm.status.tasks import (
     ACTIVE_UPDATE,
     PAUSED_UPDATE,
@@ -70,7 +72,7 @@ class ConstraintEnforcer:
             node = view.get(Node, key[1])
             tasks = view.tasks_of_node(key[1])
             if node is None:
-                _orphan(plan, tasks, now, "its node was removed")
+                _orphan(plan, tasks, now, Code.NODE_REMOVED)
             elif node.status.state == NodeState.DOWN:
                 _leave_down_node(plan, key, node, tasks, now)
             elif node.empties:
@@ -126,18 +128,23 @@ def _newly_there(before: object, after: Task) -> bool:
 
 def _shut_down(plan: Plan, tasks: Iterable[Task]) -> None:
     for task in tasks:
-        plan.put(replace(task, desired_state=TaskState.SHUTDOWN, waiting_for=""))
+        plan.put(replace(task, desired_state=TaskState.SHUTDOWN, waiting_for="", waiting_reason=None))
 
 
-def _orphan(plan: Plan, tasks: Iterable[Task], now: float, why: str) -> None:
+def _orphan(plan: Plan, tasks: Iterable[Task], now: float, why: Code) -> None:
     for task in tasks:
         if not alive(task.status.state):
             continue
         status = replace(
-            task.status, state=TaskState.ORPHANED, timestamp=now, message="orphaned", err=why, finished_at=now
+            task.status, state=TaskState.ORPHANED, timestamp=now, message="orphaned", finished_at=now
         )
+        status = with_error(status, reason(why), now)
         desired = max(task.desired_state, TaskState.SHUTDOWN)
-        plan.put(replace(task, status=status, desired_state=TaskState(desired), waiting_for=""))
+        plan.put(
+            replace(
+                task, status=status, desired_state=TaskState(desired), waiting_for="", waiting_reason=None
+            )
+        )
 
 
 def _leave_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task], now: float) -> None:
@@ -146,7 +153,7 @@ def _leave_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task], no
         return
     lost_at = node.status.since + ORPHAN_AFTER
     if node.status.since and lost_at <= now:
-        _orphan(plan, held, now, "its node has been down for 24 hours")
+        _orphan(plan, held, now, Code.NODE_DOWN_TOO_LONG)
         return
     if node.status.since:
         plan.wake_at(key, lost_at)

@@ -21,34 +21,35 @@ from collections.abc import Iterable
 from manager.orchestrator.jobs_state import job_complete, tasks_of_iteration
 from manager.orchestrator.tasks import paused
 from manager.state import View
-from pyswarm.objects import Service, Task, TaskState
+from pyswarm.objects import Reason, Service, Task, TaskState
 from pyswarm.specs import Dependency
-from pyswarm.status.pending_reasons import NOT_DEPLOYED
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import age_order, is_job, iteration_of, running, slot_key, wanted
 from pyswarm.status.up_to_date import Matcher
 
-_WORDS = {
+_CONDITIONS = {
     "service_started": "started",
     "service_healthy": "healthy",
     "service_completed_successfully": "completed successfully",
 }
 
 
-def unmet(view: View, service: Service) -> str:
-    """`waiting for db (healthy)`, naming all that is not met; "" when the tasks may start."""
-    reasons = [reason for dep in service.spec.depends_on if (reason := _unmet(view, dep))]
-    return f"waiting for {', '.join(reasons)}" if reasons else ""
+def unmet(view: View, service: Service) -> Reason | None:
+    """Return the dependencies that are not met; None when the service's tasks may start."""
+    causes = [cause for dep in service.spec.depends_on if (cause := _unmet(view, dep))]
+    return reason(Code.WAITING_FOR_DEPENDENCIES, *causes) if causes else None
 
 
-def _unmet(view: View, dep: Dependency) -> str:
+def _unmet(view: View, dep: Dependency) -> Reason | None:
     service = view.by_name(Service, dep.service)
     if service is None or service.pending_delete:
-        return f"{dep.service} {NOT_DEPLOYED}" if dep.required else ""
+        return reason(Code.DEPENDENCY_NOT_DEPLOYED, service=dep.service) if dep.required else None
     if met(view, service, dep) or (service.spec.mode.kind == "replicated" and not service.replicas):
-        return ""
+        return None
     if not dep.required and failed(view, service, dep):
-        return ""
-    return f"{dep.service} ({_WORDS[dep.condition]})"
+        return None
+    return reason(Code.DEPENDENCY_UNMET, service=dep.service, condition=_CONDITIONS[dep.condition])
 
 
 def met(view: View, service: Service, dep: Dependency) -> bool:

@@ -110,7 +110,7 @@ def _dismiss_service(view: View, service_id: str, plan: Plan, gone: dict[str, No
             continue
         left = left or not node_lost(view, task.node_id)
         if task.desired_state < TaskState.REMOVE:
-            plan.put(replace(task, desired_state=TaskState.REMOVE, waiting_for=""))
+            plan.put(replace(task, desired_state=TaskState.REMOVE, waiting_for="", waiting_reason=None))
     if service is not None and not left:
         plan.delete(service)
 

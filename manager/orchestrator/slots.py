@@ -16,9 +16,10 @@ from manager.orchestrator.depends import unmet
 from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.volume_affinity import one_at_a_time
 from manager.state import Key, Plan, View
-from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import UpdateConfig, update_config
 from pyswarm.status import restarts
+from pyswarm.status.reasons import same, task_waiting, with_waiting
 from pyswarm.status.tasks import (
     SELF_ENDED,
     age_order,
@@ -113,7 +114,7 @@ class ServiceContext:
         return one_at_a_time(self.view, self.service)
 
     @cached_property
-    def waiting_for(self) -> str:
+    def waiting_for(self) -> Reason | None:
         return unmet(self.view, self.service)
 
     def change_service(self, service: Service) -> None:
@@ -141,7 +142,7 @@ class ServiceContext:
         """Raise a task's desired state; it never goes down."""
         if task.desired_state >= desired:
             return task
-        return self.put(slot, replace(task, desired_state=desired, waiting_for=""))
+        return self.put(slot, replace(task, desired_state=desired, waiting_for="", waiting_reason=None))
 
     def remove(self, slot: Slot) -> None:
         """The slot is to go, with all its history."""
@@ -252,6 +253,7 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
             _blank(context, slot),
             restarts=heir.restarts,
             backoff=heir.backoff,
+            failing_since=heir.failing_since,
             window_start=heir.window_start,
             window_restarts=heir.window_restarts,
             not_before=not_before,
@@ -298,13 +300,13 @@ def release(context: ServiceContext, slot: Slot) -> None:
         if start > context.now:
             if start < _NEVER:
                 context.wake_at(("slot", slot.key), start)
-            waiting = ""
+            waiting = None
         else:
             waiting = context.waiting_for
         if start <= context.now and not waiting:
-            context.put(slot, replace(task, desired_state=target, waiting_for=""))
-        elif task.waiting_for != waiting:
-            context.put(slot, replace(task, waiting_for=waiting))
+            context.put(slot, replace(task, desired_state=target, waiting_for="", waiting_reason=None))
+        elif not same(task_waiting(task), waiting):
+            context.put(slot, with_waiting(task, waiting, context.now))
 
 
 def _may_have_to_wait(slot: Slot, task: Task) -> bool:

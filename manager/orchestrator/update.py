@@ -31,10 +31,18 @@ from manager.orchestrator.slots import (
     rollout_config,
     succeed,
 )
-from pyswarm.objects import Task, TaskState, UpdateStatus
-from pyswarm.status.pending_reasons import FOR_A_PLACE
+from pyswarm.objects import Reason, Task, TaskState, UpdateStatus
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import (
+    reason,
+    same,
+    stop_first,
+    task_error,
+    task_waiting,
+    update_state,
+    with_update_reason,
+)
 from pyswarm.status.tasks import (
-    NO_PROGRESS,
     PAUSED_UPDATE,
     SELF_ENDED,
     fits_nowhere,
@@ -46,9 +54,6 @@ from pyswarm.status.tasks import (
 )
 
 PROGRESS_DEADLINE = 600.0
-IN_PROGRESS = "update in progress"
-ROLLING_BACK = "rollback in progress"
-STOP_FIRST = " (stop-first: "
 MOST_PUT_OFF = 100
 """Slots without a place that an update passes over: to look at all would hold up a large cluster's planner."""
 LOOK = 5.0
@@ -84,7 +89,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     failures = [task for slot in (*slots, *resting) if (task := _failure(context, slot, status)) is not None]
     stuck = _stuck(context, slots, flights, status)
     if _too_many(context, status, len(failures) + len(stuck)):
-        _act_on_failure(context, status, _reason(context, slots, status, failures, stuck))
+        _act_on_failure(context, status, _failure_cause(context, slots, status, failures, stuck))
         return
     for task in stuck:
         _give_up_waiting(context, (*slots, *resting), task)
@@ -93,7 +98,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
         return
     obstacle = _start_next(context, todo, len(waiting))
     if obstacle and not waiting and _too_long(context, slots, status):
-        _act_on_failure(context, status, f"{NO_PROGRESS}{_deadline(context):g} s: {obstacle}")
+        _act_on_failure(context, status, _no_progress(context, obstacle))
     elif not todo and not waiting and not _monitored(context, slots, status):
         _complete(context, status)
 
@@ -104,18 +109,12 @@ def _write(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
 
 
 def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> UpdateStatus:
-    """A slot that a rollback found without a task, and that gets one later, is part of that rollback still."""
-    back = last is not None and last.state == "rollback_completed"
-    return _write(
-        context,
-        UpdateStatus(
-            state="rollback_started" if back else "updating",
-            started_at=context.now,
-            progressed_at=context.now,
-            message=ROLLING_BACK if back else IN_PROGRESS,
-            total=total,
-        ),
-    )
+    """Start an update. A slot that was empty during a rollback and gets a task later still belongs to that rollback."""
+    status = UpdateStatus(state="updating", started_at=context.now, progressed_at=context.now, total=total)
+    if last is None or last.state != "rollback_completed":
+        return _write_reason(context, status, reason(Code.UPDATING))
+    status = replace(status, state="rollback_started", rollback_reason=last.rollback_reason)
+    return _write_reason(context, status, reason(Code.ROLLING_BACK))
 
 
 def _can_go_on(
@@ -133,22 +132,21 @@ def _can_go_on(
     return False
 
 
-def _saying(status: UpdateStatus, message: str) -> UpdateStatus:
-    """With another message, and the note on why it stops first, if there is one."""
-    _, mark, note = status.message.partition(STOP_FIRST)
-    return replace(status, message=message + mark + note)
+def _write_reason(context: ServiceContext, status: UpdateStatus, new: Reason) -> UpdateStatus:
+    """Write the status with a new reason, and keep its stop-first note."""
+    return _write(context, with_update_reason(status, new, stop_first(status), context.now))
 
 
 def _resume(context: ServiceContext, status: UpdateStatus) -> UpdateStatus:
     back = status.state == "rollback_paused"
     status = replace(status, state="rollback_started" if back else "updating", progressed_at=context.now)
-    return _write(context, _saying(status, ROLLING_BACK if back else IN_PROGRESS))
+    return _write_reason(context, status, reason(Code.ROLLING_BACK if back else Code.UPDATING))
 
 
 def _complete(context: ServiceContext, status: UpdateStatus) -> None:
     back = status.state == "rollback_started"
     status = replace(status, state="rollback_completed" if back else "completed", completed_at=context.now)
-    _write(context, _saying(status, "rollback completed" if back else "update completed"))
+    _write_reason(context, status, reason(Code.ROLLBACK_COMPLETED if back else Code.UPDATE_COMPLETED))
 
 
 def _outdated(context: ServiceContext, slot: Slot) -> bool:
@@ -248,14 +246,17 @@ def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: Updat
     return max(status.started_at, status.progressed_at, *started)
 
 
-def _act_on_failure(context: ServiceContext, status: UpdateStatus, reason: str) -> None:
-    service = context.service
+def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason) -> None:
+    """Roll the update back or pause it, as its `failure_action` says. A failed rollback is always paused."""
+    service, now = context.service, context.now
     back = status.state == "rollback_started"
     if (
         rollout_config(service).failure_action == "rollback"
         and not back
         and service.previous_spec is not None
     ):
+        rollback = UpdateStatus(state="rollback_started", started_at=now, progressed_at=now)
+        rollback = with_update_reason(rollback, reason(Code.UPDATE_ROLLED_BACK, cause), None, now)
         context.change_service(
             replace(
                 service,
@@ -263,60 +264,60 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, reason: str) 
                 spec_version=service.spec_version + 1,
                 previous_spec=None,
                 previous_spec_version=0,
-                update_status=UpdateStatus(
-                    state="rollback_started",
-                    started_at=context.now,
-                    progressed_at=context.now,
-                    message=f"update rolled back due to {reason}",
-                ),
+                update_status=replace(rollback, rollback_reason=rollback.reason),
             )
         )
         return
-    word = "rollback" if back else "update"
-    state = "rollback_paused" if back else "paused"
-    _write(context, replace(status, state=state, message=f"{word} paused due to {reason}"))
+    paused = replace(status, state="rollback_paused" if back else "paused")
+    code = Code.ROLLBACK_PAUSED if back else Code.UPDATE_PAUSED
+    _write(context, with_update_reason(paused, reason(code, cause), None, now))
 
 
-def _reason(
+def _failure_cause(
     context: ServiceContext,
     slots: Sequence[Slot],
     status: UpdateStatus,
     failures: Sequence[Task],
     stuck: Sequence[Task],
-) -> str:
+) -> Reason:
     if failures:
         tried = (t for slot in slots if slot.key == slot_key(failures[0]) for t in slot.tasks)
         own = (t for t in tried if t.rollout in ROLLED_OUT and _own(t, status) and context.clean(t))
         culprit = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
-        detail = f": {culprit.status.err}" if culprit.status.err else ""
-        return f"failure or early termination of task {culprit.id}{detail}"
+        return reason(Code.TASK_FAILED, task_error(culprit.status), task=culprit.id)
     task = stuck[0]
-    why = task.status.err or task.waiting_for or task.status.message
-    return f"{NO_PROGRESS}{_deadline(context):g} s: task {task.id} is {task.status.state.name.lower()}" + (
-        f" ({why})" if why else ""
+    cause = task_error(task.status) or task_waiting(task)
+    if cause is None and task.status.message:
+        cause = reason(Code.ERROR, detail=task.status.message)
+    return _no_progress(
+        context, reason(Code.TASK_STUCK, cause, task=task.id, state=task.status.state.name.lower())
     )
 
 
-def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -> str:
-    """Replace the tasks of the slots whose turn it is. Returns what holds the rest up when it was no slot's."""
+def _no_progress(context: ServiceContext, cause: Reason) -> Reason:
+    return reason(Code.NO_PROGRESS, cause, seconds=f"{_deadline(context):g}")
+
+
+def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -> Reason | None:
+    """Replace the tasks of the slots whose turn it is. If none could be replaced, return the obstacle."""
     parallelism = rollout_config(context.service).parallelism
     if not todo:
-        return ""
+        return None
     places = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
-    _say_alone(context)
-    start_first, room, obstacle = _start_first(context), CapacityCheck(context), ""
+    _record_exclusive_volume(context)
+    start_first, room, obstacle = _start_first(context), CapacityCheck(context), None
     started = 0
     turns = sorted(todo, key=_most_broken_first) if places else []
     for slot in _placeless_last(turns, room) if start_first else turns:
         if started == places:
             break
-        if reason := _obstacle(context, room, slot, start_first):
-            obstacle = obstacle or reason
+        if found := _obstacle(context, room, slot, start_first):
+            obstacle = obstacle or found
             continue
         _replace(context, slot, start_first)
         started += 1
-    _say_obstacle(context, obstacle)
-    return "" if started else obstacle
+    _record_obstacle(context, obstacle)
+    return None if started else obstacle
 
 
 def _placeless_last(slots: Sequence[Slot], room: CapacityCheck) -> Iterator[Slot]:
@@ -330,29 +331,31 @@ def _placeless_last(slots: Sequence[Slot], room: CapacityCheck) -> Iterator[Slot
     yield from last
 
 
-def _obstacle(context: ServiceContext, room: CapacityCheck, slot: Slot, start_first: bool) -> str:
-    """Why what runs in the slot is not stopped for its next task yet; "" when it may be."""
+def _obstacle(context: ServiceContext, room: CapacityCheck, slot: Slot, start_first: bool) -> Reason | None:
+    """Return why the slot's running task may not be replaced yet; None when it may."""
     if not slot.runs:
-        return ""
+        return None
     if context.waiting_for or start_first:
         return context.waiting_for
-    reason = room.without(slot)
-    return f"{FOR_A_PLACE}{reason}" if reason else ""
+    refusal = room.without(slot)
+    return refusal and reason(Code.NO_CAPACITY, refusal)
 
 
-def _say_obstacle(context: ServiceContext, reason: str) -> None:
+def _record_obstacle(context: ServiceContext, obstacle: Reason | None) -> None:
     status = context.service.update_status
-    if status is None or not status.message.startswith(IN_PROGRESS):
+    current = update_state(status) if status is not None else None
+    if status is None or current is None or current.code != Code.UPDATING:
         return
-    said = _saying(status, IN_PROGRESS + (f" ({reason})" if reason else ""))
-    if said != status:
-        _write(context, said)
+    new = reason(Code.UPDATING, obstacle)
+    if not same(new, current):
+        _write_reason(context, status, new)
 
 
-def _say_stop_first(context: ServiceContext, reason: str) -> None:
+def _record_stop_first(context: ServiceContext, cause: Reason | None) -> None:
     status = context.service.update_status
-    if status is not None and STOP_FIRST not in status.message:
-        _write(context, replace(status, message=f"{status.message}{STOP_FIRST}{reason})"))
+    if status is not None and stop_first(status) is None:
+        note = reason(Code.STOP_FIRST, cause)
+        _write(context, with_update_reason(status, update_state(status), note, context.now))
 
 
 def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
@@ -377,11 +380,11 @@ def _start_first(context: ServiceContext) -> bool:
     return rollout_config(context.service).order == "start-first" and not context.alone
 
 
-def _say_alone(context: ServiceContext) -> None:
-    """Say why an update that was to start first stops first, if its tasks cannot have their volume together."""
+def _record_exclusive_volume(context: ServiceContext) -> None:
+    """Record that a start-first update stops first because its tasks cannot share their volume."""
     if rollout_config(context.service).order == "start-first" and context.alone:
-        volume = "a slot's volume" if context.service.spec.volumes_per_slot else f"the volume {context.alone}"
-        _say_stop_first(context, f"{volume} serves one task at a time")
+        volume = "" if context.service.spec.volumes_per_slot else context.alone
+        _record_stop_first(context, reason(Code.VOLUME_EXCLUSIVE, volume=volume))
 
 
 def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
@@ -397,7 +400,7 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
         if not room.beside(slot) or room.without(slot) or (late and (made or any(map(_coming, slots)))):
             context.wake_at(context.service_key, context.now + PAUSED_LOOK)
             continue
-        _say_stop_first(context, heir.status.err)
+        _record_stop_first(context, task_error(heir.status))
         made = True
         for task in old:
             context.say(slot, task, TaskState.SHUTDOWN)

@@ -27,6 +27,7 @@ from pyswarm.objects import (
     MovePhase,
     Node,
     NodeState,
+    Reason,
     Service,
     Task,
     TaskState,
@@ -35,6 +36,8 @@ from pyswarm.objects import (
     VolumeMove,
     volume_name,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
 
 AWAY = 60.0
@@ -66,29 +69,30 @@ class VolumeMoves:
             volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
             if not volumes:
                 continue
-            if reason := _hopeless(view, volumes, plan, key, now):
+            if failure := _hopeless(view, volumes, plan, key, now):
                 for volume in volumes:
-                    plan.put(_given_up(view, volume, reason))
+                    plan.put(_given_up(view, volume, failure, now))
             else:
                 _advance(view, volumes, plan, now)
         return plan
 
 
-def _given_up(view: View, volume: Volume, reason: str) -> Volume:
-    home, trouble = view.get(Node, volume.node_id), reason if _final(view, volume) else ""
-    return replace(volume, move=None, trouble=trouble, stranded=home is not None and home.empties)
+def _given_up(view: View, volume: Volume, failure: Reason, now: float) -> Volume:
+    home = view.get(Node, volume.node_id)
+    stays = replace(volume, move=None, stranded=home is not None and home.empties)
+    return with_move_failure(stays, failure if _final(view, volume) else None, now)
 
 
 def _forgive(view: View, node_id: str, plan: Plan) -> None:
     """The next drain of the node tries to take along what the last one could not."""
     for volume in view.volumes():
         if volume.trouble and volume.node_id == node_id:
-            plan.put(replace(volume, trouble=""))
+            plan.put(with_move_failure(volume, None))
 
 
 def begun(volume: Volume, to: str, group: str, now: float) -> Volume:
     """The volume on its way."""
-    return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="")
+    return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="", move_reason=None)
 
 
 def together(view: View, volume: Volume) -> Sequence[Volume]:
@@ -118,23 +122,23 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
     ]
 
 
-def _hopeless(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> str:
-    """Why the move is given up; "" while it goes on."""
+def _hopeless(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> Reason | None:
+    """Return why the move is abandoned; None while it continues."""
     for volume in volumes:
         assert volume.move is not None, "it moves"
         if volume.move.error:
-            return f"volume {volume.spec.name}: {volume.move.error}"
+            return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=volume.move.error)
         for id in (volume.move.to,) if volume.move.snapshot else (volume.node_id, volume.move.to):
             node = view.get(Node, id)
             if node is None:
-                return f"node {id} is gone"
+                return reason(Code.MOVE_NODE_REMOVED, node=id)
             if node.status.state == NodeState.READY:
                 continue
             end = node.status.since + (0.0 if _held_up_by(view, volume, node) else AWAY)
             if end <= now:
-                return f"node {node.description.hostname} does not answer"
+                return reason(Code.MOVE_NODE_UNREACHABLE, node=node.description.hostname)
             plan.wake_at(key, end)
-    return ""
+    return None
 
 
 def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
@@ -274,8 +278,8 @@ def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str:
         request = request_of(like, view)
         staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
         request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
-        if reason := reason_against(request, node, usage):
-            return f"service {task.service_name} could not follow it ({reason})"
+        if refusal := reason_against(request, node, usage):
+            return f"service {task.service_name} could not follow it ({refusal})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
         usage.replace(f"{task.id}/{number}", placed)
     return ""

@@ -16,8 +16,10 @@ from manager.orchestrator.volume_migration import refuges, together, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, NodeState, Secret, TaskState, Volume, VolumeBackups, VolumeCopy
+from pyswarm.objects import Node, NodeState, Reason, Secret, TaskState, Volume, VolumeBackups, VolumeCopy
 from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import copy_failure, reason, same, with_copy_failure
 from pyswarm.status.tasks import holds_resources
 
 RETRY_COPY = 60.0
@@ -28,7 +30,6 @@ RETRY_BACKUP = 900.0
 """Seconds at most after a backup that came to nothing."""
 PROVISIONAL = 48 * 3600.0
 """Seconds that a user has to restore a new volume before its scheduled backups become the `latest`."""
-_NO_NODE = "missing: no other node can take its services"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,6 +126,7 @@ def started_from_copy(volume: Volume, node_id: str) -> Volume:
         node_id=node_id,
         move=None,
         trouble="",
+        move_reason=None,
         started_from=_age(volume, node_id),
         copies=tuple(replace(copy, known="") for copy in volume.copies if copy.node_id != node_id),
     )
@@ -137,8 +139,8 @@ def due(view: View, now: float) -> Agenda:
         if volume.spec.copies <= 1 or volume.move is not None:
             continue
         nodes = wanted_on(view, volume)
-        if (trouble := _trouble(volume, nodes)) != volume.copy_trouble:
-            agenda.misreported.append(replace(volume, copy_trouble=trouble))
+        if not same(failure := _failure(volume, nodes), copy_failure(volume)):
+            agenda.misreported.append(with_copy_failure(volume, failure, now))
         if nodes is None or not view.is_ready(volume.node_id):
             continue
         if _beginning(view, volume):
@@ -195,7 +197,7 @@ def next_backup(volume: Volume, now: float) -> VolumeBackups:
         done = replace(done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL)
     if done.asked > done.tried:
         done = replace(done, provisional_until=0.0)
-    return replace(done, tried=now, trouble="")
+    return replace(done, tried=now)
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
@@ -225,29 +227,30 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
     return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
 
 
-def too_few(view: View, volume: Volume) -> str:
-    """Why a volume has fewer copies than it should, or old ones; "" when all is well."""
-    return _trouble(volume, wanted_on(view, volume))
+def too_few(view: View, volume: Volume) -> Reason | None:
+    """Return why a volume has fewer or older copies than it should; None if it has all of them."""
+    return _failure(volume, wanted_on(view, volume))
 
 
-def _trouble(volume: Volume, nodes: Sequence[str] | None) -> str:
+def _failure(volume: Volume, nodes: Sequence[str] | None) -> Reason | None:
     if nodes is None:
-        return ""
+        return None
     if missing := volume.spec.copies - 1 - len(nodes):
-        return f"{missing} of its copies {'is' if missing == 1 else 'are'} {_NO_NODE}"
-    return "" if _says_missing(volume) else volume.copy_trouble
+        return reason(Code.COPIES_MISSING, count=missing)
+    return None if _lacks_nodes(volume) else copy_failure(volume)
 
 
-def _says_missing(volume: Volume) -> bool:
-    """The record has one field for why there are too few copies, and for why the last one came to nothing."""
-    return volume.copy_trouble.endswith(_NO_NODE)
+def _lacks_nodes(volume: Volume) -> bool:
+    """Return whether the recorded reason is a lack of nodes for copies, rather than a failed copy."""
+    failure = copy_failure(volume)
+    return failure is not None and failure.code == Code.COPIES_MISSING
 
 
 def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
     """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
-    lack = volume.copy_trouble if _says_missing(volume) else ""
-    return replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)], copy_trouble=lack)
+    copied = replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)])
+    return copied if _lacks_nodes(volume) else with_copy_failure(copied, None)
 
 
 def backup_secret(view: View, volume: Volume) -> Secret | None:

@@ -1,24 +1,26 @@
 """Which nodes a task may run on, and for each other node why not.
 
-A filter looks at what a task asks for and at one node, and answers with a reason, or "" when it has nothing
+A filter looks at what a task asks for and at one node, and answers with a reason, or None when it has nothing
 against the node. Filters of `STATIC` look at the node's record alone, those of `DYNAMIC` at what is taken on
-it; the first reason counts. Reasons are phrases that follow a number of nodes: `2 insufficient memory`.
+it; the first reason counts.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import islice
 
 from manager.scheduler.usage import HostPort, Load, Usage, host_ports, volumes_of
 from manager.scheduler.volume_affinity import Homes, one_at_a_time
 from manager.state import Changed, View
 from pyswarm.errors import Invalid
-from pyswarm.objects import Network, Node, NodeState, Service, Task, TaskState
+from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.specs import GenericResource
 from pyswarm.status import docker_socket
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import holds_resources, wanted
 from pyswarm.validation.constraints import Constraint, normal_architecture, parse_all, unmatched
 from pyswarm.validation.devices import is_name, kind_of, serves
@@ -185,83 +187,85 @@ def _beside(task: Task, view: View) -> tuple[tuple[str, frozenset[str]], ...]:
 
 # ------------------------------------------------------------------------------------- by the node's record
 
+_refusal = lru_cache(maxsize=1024)(reason)
+"""`reason`, cached: the same few reasons are given for thousands of nodes."""
 _NOT_READY = {
-    NodeState.UNKNOWN: "not ready",
-    NodeState.DOWN: "down",
-    NodeState.DISCONNECTED: "disconnected",
+    NodeState.UNKNOWN: Code.NODE_NOT_READY,
+    NodeState.DOWN: Code.NODE_DOWN,
+    NodeState.DISCONNECTED: Code.NODE_DISCONNECTED,
 }
-_NOT_ACTIVE = {"pause": "paused", "drain": "drained"}
+_NOT_ACTIVE = {"pause": Code.NODE_PAUSED, "drain": Code.NODE_DRAINED}
 
 
-def ready(static: Static, node: Node) -> str:
-    """The node takes new tasks: READY, active, and well enough."""
+def ready(static: Static, node: Node) -> Reason | None:
+    """The node takes new tasks: it is READY, active, and has no severe finding."""
     del static
-    return (
-        _NOT_READY.get(node.status.state, "")
-        or _NOT_ACTIVE.get(node.spec.availability, "")
-        or next(
-            (f"unwell ({each.check})" for each in node.description.findings if each.severe),
-            "",
-        )
-    )
+    if code := _NOT_READY.get(node.status.state) or _NOT_ACTIVE.get(node.spec.availability):
+        return _refusal(code)
+    severe = (each.check for each in node.description.findings if each.severe)
+    return next((_refusal(Code.NODE_UNHEALTHY, check=check) for check in severe), None)
 
 
-def constraints(static: Static, node: Node) -> str:
+def constraints(static: Static, node: Node) -> Reason | None:
     """Every placement constraint holds."""
     if static.invalid:
-        return f"not matching: {static.invalid}"
+        return _refusal(Code.CONSTRAINT_INVALID, detail=static.invalid)
     failed = unmatched(static.constraints, node)
-    return f"not matching {failed}" if failed is not None else ""
+    if failed is None:
+        return None
+    wants_label = failed.operator == "==" and failed.key.startswith("node.labels.")
+    label = f"{failed.key.removeprefix('node.labels.')}={failed.value}" if wants_label else ""
+    return _refusal(Code.CONSTRAINT_UNMET, constraint=str(failed), label=label)
 
 
-def platform(static: Static, node: Node) -> str:
+def platform(static: Static, node: Node) -> Reason | None:
     """One of the image's platforms is the node's. A node that did not say what it is may run anything."""
     if not static.platforms:
-        return ""
+        return None
     os = node.description.platform.os.lower()
     architecture = normal_architecture(node.description.platform.architecture)
     for wanted_os, wanted_architecture in static.platforms:
         if wanted_os in ("", os) and wanted_architecture in ("", architecture):
-            return ""
+            return None
     names = " or ".join(f"{os or 'any'}/{arch or 'any'}" for os, arch in static.platforms)
-    return f"not of platform {names}"
+    return _refusal(Code.WRONG_PLATFORM, platforms=names)
 
 
-def plugins(static: Static, node: Node) -> str:
+def plugins(static: Static, node: Node) -> Reason | None:
     """The node has every driver that is asked for. Only kinds of plugin that the node lists are judged."""
     for plugin in static.plugins:
         kind = plugin.partition("/")[0] + "/"
         known = [p.removesuffix(":latest") for p in node.description.plugins if p.startswith(kind)]
         if known and plugin.removesuffix(":latest") not in known:
-            return f"missing plugin {plugin}"
-    return ""
+            return _refusal(Code.MISSING_PLUGIN, plugin=plugin)
+    return None
 
 
-def wireguard(static: Static, node: Node) -> str:
+def wireguard(static: Static, node: Node) -> Reason | None:
     """The node can encrypt what it sends to others."""
     if static.encrypted and not node.description.wireguard_key:
-        return "without WireGuard for an encrypted network (packages wireguard-tools, wireguard-go)"
-    return ""
+        return _refusal(Code.MISSING_WIREGUARD)
+    return None
 
 
-def devices(static: Static, node: Node) -> str:
+def devices(static: Static, node: Node) -> Reason | None:
     """The node has the devices that are named, and enough of the kinds that are asked for."""
     there = node.description.devices
     for name in static.devices:
         if name not in there:
-            return f"without device {name}"
+            return _refusal(Code.MISSING_DEVICE, device=f"device {name}")
     for some in static.some_devices:
         if not _has(node, some):
             what = some.driver or "/".join(some.capabilities) or "device"
-            return f"without {', '.join(some.ids) or max(some.count, 1)} {what}"
-    return ""
+            return _refusal(Code.MISSING_DEVICE, device=f"{', '.join(some.ids) or max(some.count, 1)} {what}")
+    return None
 
 
-def socket(static: Static, node: Node) -> str:
+def socket(static: Static, node: Node) -> Reason | None:
     """Somebody answers at Docker's socket there, if the task has it."""
     if static.docker_socket and not docker_socket.found_on(node):
-        return f"without Docker's socket (managers have it, and workers labelled {docker_socket.NODE_LABEL}=true)"
-    return ""
+        return _refusal(Code.MISSING_DOCKER_SOCKET, label=docker_socket.NODE_LABEL)
+    return None
 
 
 def _has(node: Node, wanted: WantedDevices) -> bool:
@@ -275,7 +279,7 @@ def _has(node: Node, wanted: WantedDevices) -> bool:
     return False
 
 
-STATIC: tuple[Callable[[Static, Node], str], ...] = (
+STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
     ready,
     constraints,
     platform,
@@ -300,74 +304,74 @@ def same_for_placement(change: Changed) -> bool:
     )
 
 
-def static_reason(static: Static, node: Node) -> str:
-    """The first static filter's reason against the node, or ""."""
+def static_reason(static: Static, node: Node) -> Reason | None:
+    """The first static filter's reason against the node, or None."""
     for check in STATIC:
-        if reason := check(static, node):
-            return reason
-    return ""
+        if found := check(static, node):
+            return found
+    return None
 
 
 # ---------------------------------------------------------------------------------- by what is taken on it
 
 
-def volumes(request: Request, node: Node, load: Load, own: int) -> str:
+def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """Volumes that are bound to a node are on this one."""
     del own
     for name, node_id in request.volumes:
         if node_id != node.id:
-            return f"not holding the volume {name}"
+            return _refusal(Code.VOLUME_ELSEWHERE, volume=name)
     if node.id in request.stopping:
-        return "still stopping the task before"
+        return _refusal(Code.PREVIOUS_TASK_STOPPING)
     for (name, service_id), count in load.abandoned.items():
         if count > 0 and name in request.uses and service_id != request.service_id:
-            return f"still using the volume {name} for a removed task"
-    return ""
+            return _refusal(Code.VOLUME_BUSY, volume=name)
+    return None
 
 
-def beside(request: Request, node: Node, load: Load, own: int) -> str:
+def beside(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """The services whose namespaces the task is to join run here."""
     del load, own
     for name, nodes in request.beside:
         if node.id not in nodes:
-            return f"not running {name}"
-    return ""
+            return _refusal(Code.NAMESPACE_OWNER_ELSEWHERE, service=name)
+    return None
 
 
-def resources(request: Request, node: Node, load: Load, own: int) -> str:
+def resources(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """What the tasks on the node reserved leaves enough for one more."""
     del own
     total = node.description.resources
     if request.nano_cpus and total.nano_cpus - load.nano_cpus < request.nano_cpus:
-        return "insufficient CPU"
+        return _refusal(Code.INSUFFICIENT_CPU)
     if request.memory and total.memory - load.memory < request.memory:
-        return "insufficient memory"
+        return _refusal(Code.INSUFFICIENT_MEMORY)
     for kind, count in request.generic:
         if free_generic(node, load, kind) < count:
-            return f"insufficient {kind}"
-    return ""
+            return _refusal(Code.INSUFFICIENT_RESOURCE, kind=kind)
+    return None
 
 
-def max_replicas(request: Request, node: Node, load: Load, own: int) -> str:
+def max_replicas(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """Fewer tasks of the service than `max_replicas_per_node` are on the node."""
     del node, load
     if request.max_replicas and own >= request.max_replicas:
-        return f"at max_replicas_per_node ({request.max_replicas})"
-    return ""
+        return _refusal(Code.MAX_REPLICAS, limit=request.max_replicas)
+    return None
 
 
-def ports(request: Request, node: Node, load: Load, own: int) -> str:
+def ports(request: Request, node: Node, load: Load, own: int) -> Reason | None:
     """No task on the node has opened one of the host-mode ports."""
     del node, own
     for port, protocol, address in request.ports:
         for (taken, taken_protocol, taken_address), count in load.ports.items():
             same = taken == port and taken_protocol == protocol and count > 0
             if same and (not address or not taken_address or address == taken_address):
-                return f"host port {port}/{protocol} in use"
-    return ""
+                return _refusal(Code.HOST_PORT_IN_USE, port=f"{port}/{protocol}")
+    return None
 
 
-DYNAMIC: tuple[Callable[[Request, Node, Load, int], str], ...] = (
+DYNAMIC: tuple[Callable[[Request, Node, Load, int], Reason | None], ...] = (
     volumes,
     beside,
     resources,
@@ -377,17 +381,17 @@ DYNAMIC: tuple[Callable[[Request, Node, Load, int], str], ...] = (
 """Each is given what is held on the node, and the number of the service's own tasks there."""
 
 
-def dynamic_reason(request: Request, node: Node, usage: Usage) -> str:
-    """The first dynamic filter's reason, or ""."""
+def dynamic_reason(request: Request, node: Node, usage: Usage) -> Reason | None:
+    """The first dynamic filter's reason, or None."""
     load, own = usage.load(node.id), usage.service_counts(request.service_id).get(node.id, 0)
     for check in DYNAMIC:
-        if reason := check(request, node, load, own):
-            return reason
-    return ""
+        if found := check(request, node, load, own):
+            return found
+    return None
 
 
-def reason_against(request: Request, node: Node, usage: Usage) -> str:
-    """Why the node cannot take one more of these tasks, or ""."""
+def reason_against(request: Request, node: Node, usage: Usage) -> Reason | None:
+    """Why the node cannot take one more of these tasks, or None."""
     return static_reason(request.static, node) or dynamic_reason(request, node, usage)
 
 
@@ -418,19 +422,9 @@ def claim_generic(node: Node, load: Load, wanted: tuple[tuple[str, int], ...]) -
     return tuple(claimed)
 
 
-def node_reason(said: Sequence[str], node: Node | None) -> str:
+def node_reason(said: Sequence[str], node: Node | None) -> Reason | None:
     """Why a task with these constraints cannot come to the node now, as far as its record tells."""
     if node is None:
-        return "gone"
+        return _refusal(Code.NODE_GONE)
     static = Static(parse_all(said))
     return ready(static, node) or constraints(static, node)
-
-
-def explain(reasons: Mapping[str, int]) -> str:
-    """`no suitable node (3 nodes: 2 insufficient memory, 1 not matching node.labels.disk==ssd)`."""
-    total = sum(reasons.values())
-    if not total:
-        return "no suitable node (the cluster has no nodes)"
-    counted = sorted(Counter(reasons).items(), key=lambda item: (-item[1], item[0]))
-    listed = ", ".join(f"{count} {reason}" for reason, count in counted if count)
-    return f"no suitable node ({total} {'node' if total == 1 else 'nodes'}: {listed})"

@@ -17,7 +17,9 @@ from typing import Protocol
 from manager.scheduler.filters import Request, dynamic_reason
 from manager.scheduler.usage import MAX_FAILURES, Usage
 from manager.state import View
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState
+from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import label_of
 
@@ -122,7 +124,7 @@ class Placer:
         strategy: str = "",
         now: float,
     ) -> None:
-        self.reasons: Counter[str] = Counter()
+        self.reasons: Counter[Reason] = Counter()
         self._view = view
         self._usage = usage
         self._request = request
@@ -145,11 +147,11 @@ class Placer:
             self._last = None
         while (node_id := self._pool.pop()) is not None:
             node = self._view.get(Node, node_id)
-            reason = dynamic_reason(self._request, node, self._usage) if node is not None else "down"
-            if not reason and node is not None:
+            refusal = dynamic_reason(self._request, node, self._usage) if node else reason(Code.NODE_DOWN)
+            if refusal is None:
                 self._last = node_id
                 return node
-            self.reasons[reason] += 1
+            self.reasons[refusal] += 1
             self._pool.settle(node_id, placed=False)
         return None
 

@@ -16,7 +16,6 @@ from manager.scheduler.filters import (
     Request,
     Static,
     claim_generic,
-    explain,
     reason_against,
     request_of,
     same_for_placement,
@@ -24,9 +23,11 @@ from manager.scheduler.filters import (
 )
 from manager.scheduler.place import Placer
 from manager.scheduler.usage import Usage, is_waiting
-from manager.scheduler.volume_affinity import Homes, held_up
+from manager.scheduler.volume_affinity import Homes, waiting_for_volume
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Node, Service, Task, TaskState, Volume
+from pyswarm.objects import Node, Reason, Service, Task, TaskState, Volume
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import no_suitable_node, reason, same, task_error, with_error
 from pyswarm.status.tasks import holds_resources, running, wanted
 
 ASSIGNED_MESSAGE = "scheduler assigned task to node"
@@ -50,7 +51,7 @@ class Scheduler:
         self._view: View | None = None
         self._homes: Homes
         """As the present plan knows them."""
-        self._statics: dict[Static, tuple[dict[str, None], Counter[str]]] = {}
+        self._statics: dict[Static, tuple[dict[str, None], Counter[Reason]]] = {}
 
     # ------------------------------------------------------------------------------------------ what is stale
 
@@ -156,11 +157,13 @@ class Scheduler:
     def _confirm(self, view: View, task: Task, plan: Plan, now: float) -> None:
         node = view.get(Node, task.node_id)
         request = request_of(task, view, self._homes)
-        reason = reason_against(request, node, self.usage) if node is not None else "gone"
-        if node is None or reason:
-            self._wait(task, explain({reason: 1}), ("service", task.service_id), plan, now)
-            return
-        self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
+        if refusal := self._refusal(request, node):
+            self._wait(task, no_suitable_node({refusal: 1}), ("service", task.service_id), plan, now)
+        elif node is not None:
+            self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
+
+    def _refusal(self, request: Request, node: Node | None) -> Reason | None:
+        return reason(Code.NODE_GONE) if node is None else reason_against(request, node, self.usage)
 
     def _place_group(
         self,
@@ -193,9 +196,9 @@ class Scheduler:
                 self._place_group(view, key, tasks, plan, now, leave_volumes=True)
                 return
             if node is None:
-                text = self._explain(view, request, refused + placer.reasons)
+                why = self._explain(view, request, refused + placer.reasons)
                 for waiting in tasks[number:]:
-                    self._wait(waiting, text, key, plan, now)
+                    self._wait(waiting, why, key, plan, now)
                 if request.beside:
                     plan.wake_at(key, now + BESIDE_LOOK)
                 return
@@ -221,37 +224,36 @@ class Scheduler:
             plan.wake_at(key, until)
         return until <= now
 
-    def _static(self, view: View, static: Static) -> tuple[Mapping[str, None], Counter[str]]:
+    def _static(self, view: View, static: Static) -> tuple[Mapping[str, None], Counter[Reason]]:
         """The nodes that pass the static filters, and the reasons of the others."""
         known = self._statics.get(static)
         if known is None:
             if len(self._statics) >= _MAX_STATICS:
                 self._statics.clear()
             eligible: dict[str, None] = {}
-            refused: Counter[str] = Counter()
+            refused: Counter[Reason] = Counter()
             for node in view.nodes():
-                reason = static_reason(static, node)
-                if reason:
-                    refused[reason] += 1
+                if refusal := static_reason(static, node):
+                    refused[refusal] += 1
                 else:
                     eligible[node.id] = None
             known = self._statics[static] = (eligible, refused)
         return known
 
-    def _explain(self, view: View, request: Request, reasons: Mapping[str, int]) -> str:
+    def _explain(self, view: View, request: Request, refusals: Mapping[Reason, int]) -> Reason:
         for name, node_id in request.volumes:
-            node = view.get(Node, node_id)
-            reason = reason_against(request, node, self.usage) if node is not None else "gone"
-            if reason:
-                return held_up(view, name, node_id, reason)
-        return explain(reasons)
+            if refusal := self._refusal(request, view.get(Node, node_id)):
+                return waiting_for_volume(view, name, node_id, refusal)
+        return no_suitable_node(refusals)
 
     def _assign(
         self, view: View, task: Task, node: Node, request: Request, message: str, plan: Plan, now: float
     ) -> bool:
         """Place the task; whether a volume has got its home by it."""
         generic = claim_generic(node, self.usage.load(node.id), request.generic) if request.generic else ()
-        status = replace(task.status, state=TaskState.ASSIGNED, timestamp=now, message=message, err="")
+        status = replace(
+            task.status, state=TaskState.ASSIGNED, timestamp=now, message=message, err="", reason=None
+        )
         assigned = replace(task, node_id=node.id, status=status, assigned_generic=generic)
         plan.put(assigned)
         settled = self._homes.settle(assigned)
@@ -260,14 +262,14 @@ class Scheduler:
         self.usage.assume(assigned)
         return bool(settled)
 
-    def _wait(self, task: Task, text: str, key: Key, plan: Plan, now: float) -> None:
-        if task.status.err == text:
+    def _wait(self, task: Task, why: Reason, key: Key, plan: Plan, now: float) -> None:
+        if same(task_error(task.status), why):
             return
         due = task.status.timestamp + REASON_REFRESH
         if task.status.err and now < due:
             plan.wake_at(key, due)
             return
-        plan.put(replace(task, status=replace(task.status, timestamp=now, err=text)))
+        plan.put(replace(task, status=with_error(replace(task.status, timestamp=now), why, now)))
 
 
 def _group(task: Task) -> object:

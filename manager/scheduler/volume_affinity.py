@@ -21,8 +21,10 @@ from dataclasses import replace
 
 from manager.state import View
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume, volume_name
+from pyswarm.objects import SLOT_OF_LABEL, Node, Reason, Service, Task, Volume, volume_name
 from pyswarm.specs import Driver, Mount, TaskSpec, VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import live
 from pyswarm.validation.constraints import node_matches
 
@@ -114,16 +116,19 @@ def leaving(volume: Volume) -> bool:
     return volume.move is not None and volume.move.phase in ("stopping", "finishing", "finished")
 
 
-def held_up(view: View, volume: str, node_id: str, reason: str) -> str:
-    """What a task says that cannot go where its volume is. `pyswarm.status.pending_reasons.way_out` reads it."""
+def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -> Reason:
+    """Return why a task waits whose volume is on a node that cannot take it. `node_id` is "" during a move."""
     record = view.by_name(Volume, volume)
     if not node_id:
         restored = record is not None and record.move is not None and record.move.snapshot
-        doing = "comes from its backup" if restored else "is on its way to another node"
-        return f"waiting for the volume {volume}, which {doing}"
-    copies = sorted(record.copies if record is not None else (), key=lambda copy: -copy.at)
-    there = f"; copy on {view.hostname(copies[0].node_id)}" if copies else ""
-    return f"waiting for node {view.hostname(node_id)}, which holds the volume {volume}: {reason}{there}"
+        return reason(
+            Code.WAITING_FOR_VOLUME_RESTORE if restored else Code.WAITING_FOR_VOLUME_MOVE, volume=volume
+        )
+    newest = max(record.copies if record is not None else (), key=lambda copy: copy.at, default=None)
+    copy = view.hostname(newest.node_id) if newest is not None else ""
+    return reason(
+        Code.WAITING_FOR_VOLUME_NODE, refusal, node=view.hostname(node_id), volume=volume, copy=copy
+    )
 
 
 def writers(view: View, name: str) -> Sequence[Service]:

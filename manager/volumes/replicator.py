@@ -21,6 +21,8 @@ from manager.volumes.work import VolumeWork
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Node, NodeState, Volume, VolumeCopy
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import copy_failure, reason, with_backup_failure, with_copy_failure
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +55,7 @@ class VolumeKeeper(VolumeWork):
             lambda view: (due(view, now), backups_due(view, now))
         )
         for volume in agenda.misreported:
-            await self._note(volume, partial(replace, copy_trouble=volume.copy_trouble))
+            await self._note(volume, partial(with_copy_failure, new=copy_failure(volume), now=now))
         if agenda.misreported:
             return 0.0  # meanwhile a volume may have begun to move
         for volume in backups:
@@ -86,10 +88,11 @@ class VolumeKeeper(VolumeWork):
         except NotFound:  # its first task is not as far yet
             self._not_before[volume.id] = self._clock.now() + SOON
         except PyswarmError as error:
-            reason = await self._controller.read(lambda view, error=error: _with_names(view, error))
-            log.warning("volume %s cannot be copied: %s", volume.spec.name, reason)
+            detail = await self._controller.read(lambda view, error=error: _with_names(view, error))
+            log.warning("volume %s cannot be copied: %s", volume.spec.name, detail)
             self._not_before[volume.id] = self._clock.now() + pause(volume)
-            await self._note(volume, partial(replace, copy_trouble=reason))
+            failure = reason(Code.COPY_FAILED, detail=detail)
+            await self._note(volume, partial(with_copy_failure, new=failure, now=self._clock.now()))
 
     async def _back_up(self, volume: Volume) -> None:
         began = self._clock.now()
@@ -99,9 +102,12 @@ class VolumeKeeper(VolumeWork):
                 arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
                 arguments = replace(arguments, series=done.series, provisional=began < done.provisional_until)
                 copy = Copy(self._broker, volume.spec.name, volume.node_id, volume.node_id)
-                done = replace(done, at=began, snapshot=await copy.back_up(arguments))
+                done = replace(
+                    with_backup_failure(done, None), at=began, snapshot=await copy.back_up(arguments)
+                )
         except PyswarmError as error:
-            done = replace(done, trouble=str(error) or type(error).__name__)
+            failure = reason(Code.BACKUP_FAILED, detail=str(error) or type(error).__name__)
+            done = with_backup_failure(done, failure, began)
             log.warning("volume %s cannot be backed up: %s", volume.spec.name, done.trouble)
         await self._note(volume, lambda now: replace(now, backups=replace(done, asked=now.backups.asked)))
 

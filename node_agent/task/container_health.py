@@ -14,7 +14,7 @@ from node_agent.task.lifecycle import Health, HealthPolicy
 from pyswarm.clock import Clock
 from pyswarm.errors import PyswarmError
 from pyswarm.host.limits import lacking
-from pyswarm.objects import TaskStatus
+from pyswarm.objects import Reason, TaskStatus
 
 _log = logging.getLogger(__name__)
 PROBES = 5
@@ -47,7 +47,7 @@ class ContainerHealth:
         status: TaskStatus,
         moving: asyncio.Event,
         show: Callable[[HealthPolicy, Health], None],
-    ) -> str:
+    ) -> Reason:
         """Probe the container as long as it is well, while its processes are `moving`; returns why it is not. Each
         look's outcome is shown."""
         health = self._so_far(status)

@@ -12,8 +12,10 @@ from typing import Literal
 
 from node_agent.interfaces import Exit
 from pyswarm.errors import Invalid
-from pyswarm.objects import HealthState, Task, TaskState, TaskStatus, terminal
+from pyswarm.objects import HealthState, Reason, Task, TaskState, TaskStatus, terminal
 from pyswarm.specs import Healthcheck
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 Container = Literal["absent", "present", "started", "ended"]
 """`present` was made and not seen to start; `started` was started by us and lives; `ended` is there, dead."""
@@ -97,12 +99,11 @@ def failure_state(observed: TaskState) -> TaskState:
     return TaskState.REJECTED if observed < TaskState.STARTING else TaskState.FAILED
 
 
-def exit_error(exit_: Exit) -> str:
-    """Why an exit is a failure, in Swarm's words; "" when it is none."""
+def exit_error(exit_: Exit) -> Reason | None:
+    """Return why an exit is a failure; None for exit code 0."""
     if exit_.code == 0:
-        return ""
-    cause = ": OOM killed" if exit_.oom_killed else ""
-    return f"task: non-zero exit ({exit_.code}){cause}"
+        return None
+    return reason(Code.OOM_KILLED if exit_.oom_killed else Code.EXITED, exit_code=exit_.code)
 
 
 def exit_state(exit_: Exit) -> TaskState:
@@ -241,11 +242,9 @@ def observe(
     return replace(seen, streak=streak, state="unhealthy" if streak >= policy.retries else health.state)
 
 
-def unhealthy_error(health: Health) -> str:
-    """Why the task failed, with the last probe's words."""
-    said = " ".join(health.output.split())
-    tail = f": {said[:200]}" if said else ""
-    return f"task: unhealthy container (probe exited {health.exit_code}){tail}"
+def unhealthy_error(health: Health) -> Reason:
+    """Return why an unhealthy task failed, with the output of the last probe."""
+    return reason(Code.UNHEALTHY, exit_code=health.exit_code, output=" ".join(health.output.split())[:200])
 
 
 def waiting_message(policy: HealthPolicy, health: Health) -> str:

@@ -22,10 +22,13 @@ from node_agent.task.context import NodeContext
 from node_agent.task.lifecycle import Health, HealthPolicy, Step, Stopping
 from node_agent.task.preparation import JOINING, Preparation
 from pyswarm.concurrency import first_result, run_concurrently, unbroken, until_first
-from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
-from pyswarm.objects import Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.objects import Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, Hook, ResourceRequirements
+from pyswarm.status import external
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 
 _log = logging.getLogger(__name__)
 
@@ -38,6 +41,14 @@ AS_IT_SAYS = Stopping()
 """As the container's spec has it."""
 _SLOW_PULL = 0.3
 """Seconds after which a task that waits for its image says so."""
+
+
+class _Failed(PyswarmError):
+    """A step failed for a known reason."""
+
+    def __init__(self, why: Reason) -> None:
+        super().__init__(why.text)
+        self.why = why
 
 
 class Supervisor:
@@ -133,14 +144,16 @@ class Supervisor:
         while (step := self._next_step()) is not Step.CLEAN:
             try:
                 await self._take(step)
+            except _Failed as failure:
+                self._fail(failure.why)
             except PyswarmError as error:
-                self._fail(str(error))
+                self._fail(reason(external.start_error(str(error)), detail=error))
             except Exception as error:  # a supervisor answers for its task, whatever happened
                 if lacking(error):
                     await self._lacks(step, error)
                     continue
                 _log.exception("task %s: %s failed", self.id, step.value)
-                self._fail(f"agent error in step {step.value}: {error!r}")
+                self._fail(reason(Code.AGENT_ERROR, step=step.value, detail=repr(error)))
         await self._clean()
 
     async def _lacks(self, step: Step, error: Exception) -> None:
@@ -150,7 +163,7 @@ class Supervisor:
         if self.container == "started":
             await asyncio.sleep(self._options.lack_pause)
         else:
-            self._fail(f"task: the node lacks something: {error}")
+            self._fail(reason(Code.NODE_EXHAUSTED, detail=error))
 
     def _next_step(self) -> Step:
         if self._lost and not terminal(self.status.state):
@@ -171,7 +184,7 @@ class Supervisor:
         elif step is Step.STOP:
             await self._stop()
         else:
-            self._fail("task: the container is gone (the node was restarted)")
+            self._fail(reason(Code.CONTAINER_LOST))
 
     async def _breakable(self, work: Coroutine[Any, Any, None]) -> None:
         """Take a step that a wish to stop breaks off. A cancellation of the supervisor itself goes on."""
@@ -219,7 +232,10 @@ class Supervisor:
             await until_first(having, timeout=_SLOW_PULL)
             if not having.done():
                 self._set(TaskState.PREPARING, message=f"pulling image {spec.image}")
-            return await having
+            try:
+                return await having
+            except PyswarmError as error:
+                raise _Failed(reason(external.pull_error(str(error)), detail=error)) from error
 
     async def _hold(self) -> None:
         """Wait for the word to start, with the container made: that is most of the work of a start."""
@@ -249,7 +265,10 @@ class Supervisor:
         self._set(TaskState.STARTING, message="starting")
         async with self._slots:
             self.container = "present"
-            ports = await self._network.publish(self._launch.task)
+            try:
+                ports = await self._network.publish(self._launch.task)
+            except Conflict as error:
+                raise _Failed(reason(Code.PORT_IN_USE, detail=error)) from error
             pid = await self._runtime.create(self._others_joined())
             # Within the same turn: at the end of the queue it would wait for all the others to be made.
             started_at = None if self.task.spec.container.attach_first else await self._let_run()
@@ -372,7 +391,7 @@ class Supervisor:
             pid = await self._runtime.create(self._others_joined())
             started_at = await self._let_run()
             if error := await self._post_start():
-                raise Invalid(error)
+                raise _Failed(error)
             health = "" if self._health_policy() is None else "starting"
             self._set(
                 TaskState.RUNNING,
@@ -409,26 +428,26 @@ class Supervisor:
             exit_ = await waiter
         self._ended(lifecycle.exit_state(exit_), lifecycle.exit_error(exit_), exit_)
 
-    def _ended(self, state: TaskState, error: str, exit_: Exit) -> None:
+    def _ended(self, state: TaskState, error: Reason | None, exit_: Exit) -> None:
         self.container = "ended"
         self._set(
             state,
             message="finished" if state == TaskState.COMPLETE else self.status.message,
-            err=error,
+            **self._error_fields(error),
             paused=False,
             **_exit_fields(exit_, self._clock.now()),
         )
 
-    async def _kept(self) -> str:
+    async def _kept(self) -> Reason:
         """`_keep`, or until a container has ended whose network this one shares: it would go on without any."""
         mode = self.task.spec.container.network_mode
         if not mode.startswith(JOINING):
             return await self._keep()
         owner = self._preparation.lender or self._dependencies.owner(mode)
         error = await first_result(self._keep(), owner.gone.wait())
-        return f"task: {owner.task.name} has ended, whose network it shares" if error is None else error
+        return reason(Code.NETWORK_OWNER_STOPPED, task=owner.task.name) if error is None else error
 
-    async def _keep(self) -> str:
+    async def _keep(self) -> Reason:
         """Bring a started container up (hooks, first health) and probe it as long as it runs. Returns why
         it has to be stopped; never returns for a container that is well."""
         if self.status.state < TaskState.RUNNING and (error := await self._post_start()):
@@ -459,12 +478,12 @@ class Supervisor:
         """Run a lifecycle command in the container; returns what went wrong, "" for nothing."""
         return await hooks.run(self._runtime, self.id, hook, where, self._options.hook_timeout)
 
-    async def _post_start(self) -> str:
-        """Run these hooks until one fails; returns what went wrong, "" for nothing."""
+    async def _post_start(self) -> Reason | None:
+        """Run the post_start hooks until one fails, and return that failure."""
         for number, hook in enumerate(self.task.spec.container.post_start):
             if error := await self.hook(hook, f"post_start[{number}]"):
-                return error
-        return ""
+                return reason(Code.HOOK_FAILED, detail=error)
+        return None
 
     async def _pre_stop(self, waiter: asyncio.Future[Exit]) -> None:
         """Run these hooks while the container lives; one that fails does not keep it from being stopped."""
@@ -552,11 +571,17 @@ class Supervisor:
                 _log.warning("task %s: cannot %s yet: %s", self.id, what, error)
             await asyncio.sleep(self._options.lack_pause)
 
-    def _fail(self, error: str) -> None:
+    def _error_fields(self, error: Reason | None) -> Mapping[str, Any]:
+        return {
+            "reason": error and replace(error, since=self._clock.now()),
+            "err": error.text if error else "",
+        }
+
+    def _fail(self, error: Reason) -> None:
         """A step did not succeed: REJECTED before the start, FAILED after it."""
         self._set(
             lifecycle.failure_state(self.status.state),
-            err=error,
+            **self._error_fields(error),
             finished_at=self._clock.now() if self.status.started_at else 0.0,
         )
 

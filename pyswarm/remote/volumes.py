@@ -15,6 +15,7 @@ from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, NotFound, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
+from pyswarm.status.reasons import move_failure
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -102,10 +103,9 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
         now = await client.get(Volume, now.id)
     if now.trouble or now.move is not None or now.node_id != asked.to or now.started_from:
         name = f"volume {now.spec.name}"
-        why = (
-            now.trouble.removeprefix(f"{name}: ")
-            or f"something came between: see pyswarm why {now.spec.name}"
-        )
+        why = f"another change interrupted it; see `pyswarm why {now.spec.name}`"
+        if failure := move_failure(now):
+            why = failure.argument("detail") if failure.argument("volume") == now.spec.name else failure.text
         raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'is where it was'}: {why}")
 
 

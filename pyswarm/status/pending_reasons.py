@@ -88,7 +88,7 @@ _ADVICE: Sequence[tuple[str, str]] = (
     ),
     (r"not matching", "Change the placement constraint, or the nodes: pyswarm node inspect --pretty NODE."),
     (r"\d (drained|paused)", "Let a node work again: pyswarm node update --availability active NODE."),
-    (r"\d unwell", "See what is wrong with the node: pyswarm doctor --all."),
+    (r"\d (unwell|unhealthy) \(", "See what is wrong with the node: pyswarm doctor --all."),
     (r"not holding the volume", "The volume's node has to be up: pyswarm volume inspect tells which."),
     (r"host port \S+ in use", "Publish another port, or fewer replicas than there are nodes."),
     (

@@ -33,6 +33,7 @@ class Succession:
     backoff: int = 0
     window_start: float = 0.0
     window_restarts: int = 0
+    failing_since: float = 0.0
 
 
 def base_delay(policy: RestartPolicy) -> float:
@@ -84,7 +85,9 @@ def after_end(task: Task, service: Service) -> Succession:
     start, attempts = _attempts(task, policy, ended_at(task))
     crashed = task.status.state != TaskState.COMPLETE
     crashes = (1 if ran_well(task, policy) else task.backoff + 1) if crashed else 0
+    failing_since = (crashes > 1 and task.failing_since) or ended_at(task)
     return Succession(
+        failing_since=failing_since if crashed else 0.0,
         delay=crash_delay(policy, crashes) if crashed else base_delay(policy),
         restarts=task.restarts + 1,
         backoff=crashes,
@@ -102,7 +105,9 @@ def fails_each_time(task: Task, former: Task | None, now: float) -> bool:
 
 def after_eviction(task: Task) -> Succession:
     """For the successor of a task that did nothing wrong: no delay, nothing counted."""
-    return Succession(0.0, task.restarts, task.backoff, task.window_start, task.window_restarts)
+    return Succession(
+        0.0, task.restarts, task.backoff, task.window_start, task.window_restarts, task.failing_since
+    )
 
 
 def ran_well(task: Task, policy: RestartPolicy) -> bool:

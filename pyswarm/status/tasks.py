@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, alive
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import update_state
 
 JOB_KINDS = ("replicated-job", "global-job")
 GLOBAL_KINDS = ("global", "global-job")
 ACTIVE_UPDATE = ("updating", "rollback_started")
 PAUSED_UPDATE = ("paused", "rollback_paused")
-NO_PROGRESS = "no progress for "
-"""In the message of an update that was paused since nothing got further, and not since something failed."""
 SELF_ENDED = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)
 """States that a task reaches by itself, and not because it was told to stop or its node was lost."""
 WENT_WRONG = (TaskState.FAILED, TaskState.REJECTED, TaskState.ORPHANED)
@@ -32,9 +32,10 @@ def updating(service: Service) -> bool:
 
 
 def held_up(service: Service) -> bool:
-    """Whether the service's update was paused for want of a place, or of anything else that may come yet."""
+    """Return whether the service's update was paused for lack of progress, so that it may resume by itself."""
     status = service.update_status
-    return status is not None and status.state in PAUSED_UPDATE and NO_PROGRESS in status.message
+    found = update_state(status) if status is not None and status.state in PAUSED_UPDATE else None
+    return found is not None and any(cause.code == Code.NO_PROGRESS for cause in found.causes)
 
 
 def slot_key(task: Task) -> str:

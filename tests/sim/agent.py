@@ -366,4 +366,5 @@ class Agent:
             return
         held.container = "ended"
         ended = Exit(code=held.exit_code)
-        self._set(held, state=exit_state(ended), err=exit_error(ended), exit_code=held.exit_code)
+        error = exit_error(ended)
+        self._set(held, state=exit_state(ended), reason=error, err=str(error or ""), exit_code=held.exit_code)

@@ -438,7 +438,7 @@ def _updates(before: World, after: World, changed: Mapping[str, tuple[Object | N
                 len(waiting) <= config.parallelism,
                 f"{len(waiting)} slots of {service.spec.name} wait for the update, {config.parallelism} may",
             )
-        if config.order == "start-first" and "stop-first" not in status.message:
+        if config.order == "start-first" and status.stop_first is None:
             raise Violated(
                 f"start-first stopped a task with no successor running: {[show(t) for t in alone]}"
             )

@@ -141,10 +141,10 @@ def node(name: str, reachability: str = "", **description: object) -> Node:
     )
 
 
-def test_an_unwell_node_takes_no_tasks_and_says_why() -> None:
+def test_an_unhealthy_node_takes_no_tasks_and_says_why() -> None:
     full = Finding(check="disk", text="full", severe=True)
-    assert ready(Static(), node("a", findings=(full,))) == "unwell (disk)"
-    assert ready(Static(), node("a", findings=(replace(full, severe=False),))) == ""
+    assert str(ready(Static(), node("a", findings=(full,)))) == "unhealthy (disk)"
+    assert ready(Static(), node("a", findings=(replace(full, severe=False),))) is None
 
 
 def test_what_only_all_nodes_together_tell() -> None:

@@ -87,7 +87,7 @@ def test_next_step(
     ],
 )
 def test_exits(exit_: Exit, state: TaskState, error: str) -> None:
-    assert (exit_state(exit_), exit_error(exit_)) == (state, error)
+    assert (exit_state(exit_), str(exit_error(exit_) or "")) == (state, error)
 
 
 @pytest.mark.parametrize("observed", [S.ASSIGNED, S.ACCEPTED, S.PREPARING, S.READY])
@@ -157,7 +157,7 @@ def test_early_probes_only_tell_good_news() -> None:
     assert times[:3] == [0.25, 0.75, 1.75]
     assert times[-2:] == [30.0, 60.0], "fails at the moments at which Docker would have probed"
     assert health.state == "unhealthy"
-    assert unhealthy_error(health) == "task: unhealthy container (probe exited 1): no"
+    assert unhealthy_error(health).text == "task: unhealthy container (probe exited 1): no"
 
 
 def test_start_interval_rules_the_start_period() -> None:

@@ -10,7 +10,6 @@ import pytest
 from manager.allocator import Allocator
 from manager.scheduler.filters import (
     claim_generic,
-    explain,
     free_generic,
     reason_against,
     request_of,
@@ -26,6 +25,8 @@ from pyswarm.specs import (
     PortConfig,
     VolumeSpec,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import no_suitable_node, reason
 from tests.unit.rounds import CPU, GIB, Rounds, network, node, service, tasks_of
 
 HTTP = PortConfig(target_port=80, published_port=80, publish_mode="host")
@@ -245,7 +246,7 @@ def test_filter(case: Case) -> None:
     usage.sync(rounds.view)
     [task] = tasks_of(case.service, 1)
     request = request_of(case.change(task), rounds.view)
-    assert reason_against(request, case.node, usage) == case.reason
+    assert str(reason_against(request, case.node, usage) or "") == case.reason
 
 
 def test_an_encrypted_network_needs_wireguard_where_there_are_other_nodes() -> None:
@@ -255,13 +256,15 @@ def test_an_encrypted_network_needs_wireguard_where_there_are_other_nodes() -> N
     bare, owner = node("bare"), service("s", networks=["secret"])
     rounds.put(bare, secret, owner, *tasks_of(owner, 1, state=TaskState.NEW))
     [task] = rounds.tasks(owner)
-    assert static_reason(request_of(task, rounds.view).static, bare) == "", "alone it sends nothing to others"
+    assert static_reason(request_of(task, rounds.view).static, bare) is None, (
+        "alone it sends nothing to others"
+    )
     able = node("able")
     able = replace(able, description=replace(able.description, wireguard_key="k"))
     rounds.put(able)
     static = request_of(task, rounds.view).static
-    assert static_reason(static, able) == ""
-    assert static_reason(static, bare).startswith("without WireGuard for an encrypted network (packages")
+    assert static_reason(static, able) is None
+    assert static_reason(static, bare).text.startswith("without WireGuard for an encrypted network (packages")
 
 
 def test_claims_named_resources_in_the_nodes_order() -> None:
@@ -282,11 +285,12 @@ def test_claims_named_resources_in_the_nodes_order() -> None:
 
 
 def test_explains_by_count() -> None:
-    assert explain({"insufficient memory": 2, "not matching node.labels.disk==ssd": 1}) == (
+    unmet = reason(Code.CONSTRAINT_UNMET, constraint="node.labels.disk==ssd")
+    assert no_suitable_node({reason(Code.INSUFFICIENT_MEMORY): 2, unmet: 1}).text == (
         "no suitable node (3 nodes: 2 insufficient memory, 1 not matching node.labels.disk==ssd)"
     )
-    assert explain({"drained": 1}) == "no suitable node (1 node: 1 drained)"
-    assert explain({}) == "no suitable node (the cluster has no nodes)"
+    assert no_suitable_node({reason(Code.NODE_DRAINED): 1}).text == "no suitable node (1 node: 1 drained)"
+    assert no_suitable_node({}).text == "no suitable node (the cluster has no nodes)"
 
 
 def test_usage_follows_the_view_and_equals_one_made_anew() -> None:

@@ -36,7 +36,9 @@ def test_copies_are_made_where_services_can_go_on() -> None:
     assert _due(stage) == ([], stage.now + 60)  # any task that ends may make room
     volume = stage.view.by_name(Volume, "data")
     assert volume is not None
-    assert too_few(stage.view, volume) == "1 of its copies is missing: no other node can take its services"
+    assert (
+        str(too_few(stage.view, volume)) == "1 of its copies is missing: no other node can take its services"
+    )
 
 
 def test_what_is_only_beginning_is_not_copied() -> None:

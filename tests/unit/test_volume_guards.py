@@ -63,7 +63,7 @@ async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot
             data = await client.get(Volume, "data")
             with pytest.raises(Invalid, match="has no name"):
                 await client.restore(data, "", "n2")
-            with pytest.raises(Conflict, match="something came between"):
+            with pytest.raises(Conflict, match="another change interrupted it"):
                 await arrived(client, replace(data, move=VolumeMove(to="n2", group="v", snapshot="latest")))
             with pytest.raises(Conflict, match="db could not follow"):
                 await client.move(await client.get(Volume, "data"), "n2")
@@ -103,7 +103,7 @@ def test_a_move_does_not_take_a_restores_place():
     with pytest.raises(Conflict, match="being restored"):
         stage._change(move)
     stage.do("bind data n1")
-    assert "called it off" in stage.view.by_name(Volume, "data").trouble
+    assert "cancelled" in stage.view.by_name(Volume, "data").trouble
 
 
 def test_a_stacks_secret_names_no_program_and_yields_to_the_clusters():

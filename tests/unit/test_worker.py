@@ -487,7 +487,7 @@ async def test_a_container_ends_with_the_one_whose_network_it_shares(bench: Benc
         await bench.reaches("t2", S.RUNNING)
         await worker.apply(delta(task("t1", desired=S.SHUTDOWN)))
         status = await bench.reaches("t2", S.FAILED)
-        assert "has ended, whose network it shares" in status.err
+        assert "whose network it shares, has stopped" in status.err
 
 
 def _tables(node_of_other: str) -> NetworkTable:

@@ -1,0 +1,99 @@
+"""The codes of reasons (`pyswarm.objects.Reason`).
+
+A code's value is its name in lower case. Codes are stored in the cluster's state and sent to other versions, so a
+released code keeps its name and meaning. `pyswarm.status.wording` has the text and the arguments of each code.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum, auto
+
+
+class Code(StrEnum):
+    ERROR = auto()
+    """Any error that has no code of its own."""
+
+    # Why a node cannot take a task.
+    NODE_NOT_READY = auto()
+    NODE_DOWN = auto()
+    NODE_DISCONNECTED = auto()
+    NODE_GONE = auto()
+    NODE_PAUSED = auto()
+    NODE_DRAINED = auto()
+    NODE_UNHEALTHY = auto()
+    CONSTRAINT_INVALID = auto()
+    CONSTRAINT_UNMET = auto()
+    WRONG_PLATFORM = auto()
+    MISSING_PLUGIN = auto()
+    MISSING_WIREGUARD = auto()
+    MISSING_DEVICE = auto()
+    MISSING_DOCKER_SOCKET = auto()
+    VOLUME_ELSEWHERE = auto()
+    VOLUME_BUSY = auto()
+    PREVIOUS_TASK_STOPPING = auto()
+    NAMESPACE_OWNER_ELSEWHERE = auto()
+    INSUFFICIENT_CPU = auto()
+    INSUFFICIENT_MEMORY = auto()
+    INSUFFICIENT_RESOURCE = auto()
+    MAX_REPLICAS = auto()
+    HOST_PORT_IN_USE = auto()
+
+    # Why a task has not started.
+    NO_SUITABLE_NODE = auto()
+    ALLOCATION_FAILED = auto()
+    WAITING_FOR_VOLUME_NODE = auto()
+    WAITING_FOR_VOLUME_MOVE = auto()
+    WAITING_FOR_VOLUME_RESTORE = auto()
+    WAITING_FOR_DEPENDENCIES = auto()
+    DEPENDENCY_UNMET = auto()
+    DEPENDENCY_NOT_DEPLOYED = auto()
+
+    # Why a task failed.
+    EXITED = auto()
+    OOM_KILLED = auto()
+    UNHEALTHY = auto()
+    HOOK_FAILED = auto()
+    IMAGE_UNAVAILABLE = auto()
+    REGISTRY_DENIED = auto()
+    COMMAND_NOT_FOUND = auto()
+    COMMAND_NOT_EXECUTABLE = auto()
+    PORT_IN_USE = auto()
+    DISK_FULL = auto()
+    NETWORK_OWNER_STOPPED = auto()
+    CONTAINER_LOST = auto()
+    NODE_EXHAUSTED = auto()
+    AGENT_ERROR = auto()
+    NODE_REMOVED = auto()
+    NODE_DOWN_TOO_LONG = auto()
+
+    # The state of an update, and its causes.
+    UPDATING = auto()
+    UPDATE_COMPLETED = auto()
+    UPDATE_PAUSED = auto()
+    UPDATE_ROLLED_BACK = auto()
+    ROLLBACK_REQUESTED = auto()
+    ROLLING_BACK = auto()
+    ROLLBACK_COMPLETED = auto()
+    ROLLBACK_PAUSED = auto()
+    TASK_FAILED = auto()
+    TASK_STUCK = auto()
+    NO_PROGRESS = auto()
+    NO_CAPACITY = auto()
+    STOP_FIRST = auto()
+    VOLUME_EXCLUSIVE = auto()
+
+    # Volumes.
+    COPIES_MISSING = auto()
+    COPY_FAILED = auto()
+    BACKUP_FAILED = auto()
+    MOVE_FAILED = auto()
+    MOVE_NODE_REMOVED = auto()
+    MOVE_NODE_UNREACHABLE = auto()
+    RESTORE_CANCELLED = auto()
+
+    # Why a node is not ready.
+    JOINING = auto()
+    HEARTBEAT_FAILURE = auto()
+    SHUTTING_DOWN = auto()
+    SHUT_DOWN = auto()
+    LEFT_CLUSTER = auto()

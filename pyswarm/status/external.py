@@ -1,0 +1,33 @@
+"""Classify the error output of other programs: registries, buildah, the OCI runtime and the C library.
+
+These programs report errors only as text. The agent classifies it once, at the step that failed, so that output from a
+container or a health check is never mistaken for it.
+"""
+
+from __future__ import annotations
+
+import re
+
+from pyswarm.status.codes import Code
+
+_DISK_FULL = "no space left on device"
+_DENIED = re.compile(r"unauthorized|authentication required|(?<!permission )denied")
+_EXEC = re.compile(r'exec: ".*?": (?P<error>.*)', re.DOTALL)
+"""How runc reports a command that it cannot run: Go's `exec.Error`."""
+
+
+def pull_error(output: str) -> Code:
+    """Classify an error that occurred while getting an image."""
+    output = output.lower()
+    if _DISK_FULL in output:
+        return Code.DISK_FULL
+    return Code.REGISTRY_DENIED if _DENIED.search(output) else Code.IMAGE_UNAVAILABLE
+
+
+def start_error(output: str) -> Code:
+    """Classify an error that occurred while preparing or starting a container."""
+    output = output.lower()
+    if found := _EXEC.search(output):
+        missing = "not found" in found["error"] or "no such file" in found["error"]
+        return Code.COMMAND_NOT_FOUND if missing else Code.COMMAND_NOT_EXECUTABLE
+    return Code.DISK_FULL if _DISK_FULL in output else Code.ERROR

@@ -1,0 +1,165 @@
+"""Create reasons, store them in records, and read them back.
+
+Every reason field has a text field next to it, which Docker's clients and nodes of 0.2.0 read. The `with_*` functions
+set both. Always read through the functions here: an older node changes only the text, and leaves the reason stale.
+
+To add a reason, add a member to `Code` and its text to `pyswarm.status.wording`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from pyswarm.objects import (
+    Argument,
+    NodeStatus,
+    Reason,
+    Task,
+    TaskStatus,
+    UpdateStatus,
+    Volume,
+    VolumeBackups,
+)
+from pyswarm.status import released, wording
+from pyswarm.status.codes import Code
+
+
+def reason(code: Code, /, *causes: Reason | None, **arguments: object) -> Reason:
+    """Create a reason and render its text. Arguments are stored as strings; empty ones are left out."""
+    made = Reason(
+        code=code.value,
+        arguments=tuple(
+            Argument(name=name, value=str(value)) for name, value in sorted(arguments.items()) if value != ""
+        ),
+        causes=tuple(filter(None, causes)),
+    )
+    return replace(made, text=wording.text(made))
+
+
+def no_suitable_node(refusals: Mapping[Reason, int]) -> Reason:
+    """Combine the reasons against each node, given with their number of nodes. The most frequent comes first."""
+    counted = sorted(refusals.items(), key=lambda item: (-item[1], item[0].code, _values(item[0])))
+    causes = (
+        replace(each, arguments=(*each.arguments, Argument(name="nodes", value=str(count))))
+        for each, count in counted
+        if count
+    )
+    return reason(Code.NO_SUITABLE_NODE, *causes)
+
+
+def _values(found: Reason) -> list[str]:
+    return [each.value for each in found.arguments]
+
+
+def same(first: Reason | None, second: Reason | None) -> bool:
+    """Return whether two reasons have the same code, arguments and causes, whatever their text and start time."""
+    if first is None or second is None:
+        return first is second
+    return (
+        (first.code, first.arguments) == (second.code, second.arguments)
+        and len(first.causes) == len(second.causes)
+        and all(map(same, first.causes, second.causes))
+    )
+
+
+def started(new: Reason | None, previous: Reason | None, now: float) -> Reason | None:
+    """Give a reason its start time: that of the previous reason if the code is unchanged, otherwise `now`."""
+    if new is None:
+        return None
+    continues = previous is not None and previous.code == new.code and previous.since
+    return replace(new, since=previous.since if previous is not None and continues else now)
+
+
+def _text(found: Reason | None) -> str:
+    return "" if found is None else found.text
+
+
+# ---------------------------------------------------------------------------------------------- tasks
+
+
+def task_error(status: TaskStatus) -> Reason | None:
+    """Return why a task failed, or why it cannot be placed."""
+    return released.current(status.reason, status.err, released.task_error)
+
+
+def with_error(status: TaskStatus, new: Reason | None, now: float) -> TaskStatus:
+    return replace(status, reason=started(new, task_error(status), now), err=_text(new))
+
+
+def task_waiting(task: Task) -> Reason | None:
+    """Return the dependencies that the task is held back for."""
+    return released.current(task.waiting_reason, task.waiting_for, released.dependencies)
+
+
+def with_waiting(task: Task, new: Reason | None, now: float = 0.0) -> Task:
+    return replace(task, waiting_reason=started(new, task_waiting(task), now), waiting_for=_text(new))
+
+
+# ---------------------------------------------------------------------------------------------- updates
+
+
+def update_state(status: UpdateStatus) -> Reason | None:
+    """Return what an update is doing. The cause, if any, is what holds it up or made it fail."""
+    return released.update(status)[0]
+
+
+def stop_first(status: UpdateStatus) -> Reason | None:
+    """Return why a start-first update stops old tasks first."""
+    return released.update(status)[1]
+
+
+def with_update_reason(
+    status: UpdateStatus, new: Reason | None, note: Reason | None, now: float
+) -> UpdateStatus:
+    """Set the update's reason and its stop-first note."""
+    previous, previous_note = released.update(status)
+    return replace(
+        status,
+        reason=started(new, previous, now),
+        stop_first=started(note, previous_note, now),
+        message=_text(new) + _text(note),
+    )
+
+
+# ---------------------------------------------------------------------------------------------- volumes
+
+
+def move_failure(volume: Volume) -> Reason | None:
+    """Return why the volume's last move or restore failed."""
+    return released.current(volume.move_reason, volume.trouble, released.move_failure)
+
+
+def with_move_failure(volume: Volume, new: Reason | None, now: float = 0.0) -> Volume:
+    return replace(volume, move_reason=started(new, None, now), trouble=_text(new))
+
+
+def copy_failure(volume: Volume) -> Reason | None:
+    """Return why the volume has fewer or older copies than its spec asks for."""
+    return released.current(volume.copy_reason, volume.copy_trouble, released.copy_failure)
+
+
+def with_copy_failure(volume: Volume, new: Reason | None, now: float = 0.0) -> Volume:
+    return replace(volume, copy_reason=started(new, copy_failure(volume), now), copy_trouble=_text(new))
+
+
+def backup_failure(backups: VolumeBackups) -> Reason | None:
+    """Return why the last backup failed."""
+    return released.current(backups.reason, backups.trouble, released.backup_failure)
+
+
+def with_backup_failure(backups: VolumeBackups, new: Reason | None, now: float = 0.0) -> VolumeBackups:
+    return replace(backups, reason=started(new, backup_failure(backups), now), trouble=_text(new))
+
+
+# ---------------------------------------------------------------------------------------------- nodes
+
+
+def node_status(status: NodeStatus) -> Reason | None:
+    """Return why a node is not ready."""
+    return released.current(status.reason, status.message, released.other)
+
+
+def with_node_reason(status: NodeStatus, new: Reason | None) -> NodeStatus:
+    """Set the reason for the node's state. It starts when the state did."""
+    return replace(status, reason=started(new, None, status.since), message=_text(new))

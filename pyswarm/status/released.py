@@ -1,0 +1,168 @@
+"""Read reasons from the sentences that 0.1.0 and 0.2.0 write. THE ONLY CODE THAT MATCHES ON PYSWARM'S OWN TEXT.
+
+Those releases have no reason codes. Their records survive in the store and in backups, and their agents and managers
+work next to newer ones during an upgrade. The patterns here describe what was released, so they never change with
+`pyswarm.status.wording`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+
+from pyswarm.objects import Argument, Reason, UpdateStatus
+from pyswarm.status import external
+from pyswarm.status.codes import Code
+
+Parser = Callable[[str], Reason]
+_Patterns = Sequence[tuple[Code, str]]
+
+
+def current(stored: Reason | None, text: str, parse: Parser) -> Reason | None:
+    """Return the reason that a record's text field stands for.
+
+    An older manager keeps fields that it does not know, so after it has changed the text, the stored reason is stale.
+    """
+    if not text:
+        return None
+    return stored if stored is not None and stored.text == text else parse(text)
+
+
+def _made(code: Code, text: str, *causes: Reason, **arguments: str | None) -> Reason:
+    named = tuple(Argument(name=name, value=value) for name, value in sorted(arguments.items()) if value)
+    return Reason(code=code.value, arguments=named, causes=causes, text=text)
+
+
+def other(text: str) -> Reason:
+    """Wrap a sentence that no decision depends on."""
+    return _made(Code.ERROR, text, detail=text)
+
+
+def _match(text: str, patterns: _Patterns, parse_cause: Parser = other) -> Reason | None:
+    """Parse by the first pattern that matches all of the text. Named groups become arguments, or the cause."""
+    for code, pattern in patterns:
+        if found := re.fullmatch(pattern, text, re.DOTALL):
+            arguments = found.groupdict()
+            cause = arguments.pop("cause", None)
+            return _made(code, text, *([parse_cause(cause)] if cause else []), **arguments)
+    return None
+
+
+# ---------------------------------------------------------------------------------------------- tasks
+
+_REFUSALS: _Patterns = (
+    (Code.NODE_NOT_READY, "not ready"),
+    (Code.NODE_DOWN, "down"),
+    (Code.NODE_DISCONNECTED, "disconnected"),
+    (Code.NODE_GONE, "gone"),
+    (Code.NODE_PAUSED, "paused"),
+    (Code.NODE_DRAINED, "drained"),
+    (Code.NODE_UNHEALTHY, r"unwell \((?P<check>.*)\)"),
+    (Code.CONSTRAINT_UNMET, r"not matching:? (?P<constraint>.*)"),
+    (Code.VOLUME_ELSEWHERE, r"not holding the volume (?P<volume>.*)"),
+    (Code.INSUFFICIENT_CPU, "insufficient CPU"),
+    (Code.INSUFFICIENT_MEMORY, "insufficient memory"),
+    (Code.HOST_PORT_IN_USE, r"host port (?P<port>\S+) in use"),
+)
+_TASK_ERRORS: _Patterns = (
+    (
+        Code.WAITING_FOR_VOLUME_NODE,
+        r"waiting for node (?P<node>\S+), which holds the volume (?P<volume>\S+): (?P<cause>.+?)"
+        r"(?:; copy on (?P<copy>\S+))?",
+    ),
+    (Code.WAITING_FOR_VOLUME_RESTORE, r"waiting for the volume (?P<volume>\S+), which comes from its backup"),
+    (Code.WAITING_FOR_VOLUME_MOVE, r"waiting for the volume (?P<volume>\S+), which .*"),
+    (Code.OOM_KILLED, r"task: non-zero exit \((?P<exit_code>-?\d+)\): OOM killed"),
+    (Code.EXITED, r"task: non-zero exit \((?P<exit_code>-?\d+)\)"),
+    (
+        Code.UNHEALTHY,
+        r"task: unhealthy container(?: \(probe exited (?P<exit_code>-?\d+)\))?(?:: (?P<output>.*))?",
+    ),
+    (Code.HOOK_FAILED, r"(?P<detail>task: post_start\[.*)"),
+    (Code.PORT_IN_USE, r"(?P<detail>port \S+ of this node is in use by .*)"),
+)
+_NO_NODE = re.compile(r"no suitable node(?: \((?:\d+ nodes?: (?P<refusals>.*)|.*)\))?", re.DOTALL)
+_PULL = re.compile(r"cannot (pull|resolve) image|no such image|registry \S+ ", re.IGNORECASE)
+
+
+def _refusal(text: str) -> Reason:
+    return _match(text, _REFUSALS) or other(text)
+
+
+def task_error(text: str) -> Reason:
+    if found := _NO_NODE.fullmatch(text):
+        refusals = re.split(r"(?:^|, )\d+ ", found["refusals"] or "")[1:]
+        return _made(Code.NO_SUITABLE_NODE, text, *map(_refusal, refusals))
+    if known := _match(text, _TASK_ERRORS, _refusal):
+        return known
+    return _made(
+        external.pull_error(text) if _PULL.match(text) else external.start_error(text), text, detail=text
+    )
+
+
+_DEPENDENCIES: _Patterns = (
+    (Code.DEPENDENCY_NOT_DEPLOYED, r"(?P<service>\S+) \(not deployed\)"),
+    (Code.DEPENDENCY_UNMET, r"(?P<service>\S+) \((?P<condition>.*)\)"),
+)
+
+
+def dependencies(text: str) -> Reason:
+    parts = text.removeprefix("waiting for ").split(", ")
+    causes = (_match(part, _DEPENDENCIES) or other(part) for part in parts)
+    return _made(Code.WAITING_FOR_DEPENDENCIES, text, *causes)
+
+
+# ---------------------------------------------------------------------------------------------- updates
+
+_UPDATES: _Patterns = (
+    (Code.UPDATING, r"update in progress(?: \((?P<cause>.*)\))?"),
+    (Code.UPDATE_COMPLETED, "update completed"),
+    (Code.UPDATE_PAUSED, "update paused due to (?P<cause>.*)"),
+    (Code.UPDATE_ROLLED_BACK, "update rolled back due to (?P<cause>.*)"),
+    (Code.ROLLBACK_REQUESTED, "manually requested rollback"),
+    (Code.ROLLING_BACK, "rollback in progress"),
+    (Code.ROLLBACK_COMPLETED, "rollback completed"),
+    (Code.ROLLBACK_PAUSED, "rollback paused due to (?P<cause>.*)"),
+    (Code.TASK_FAILED, r"failure or early termination of task (?P<task>[^\s:]+)(?:: (?P<cause>.*))?"),
+    (Code.TASK_STUCK, r"task (?P<task>\S+) is (?P<state>\w+)(?: \((?P<cause>.*)\))?"),
+    (Code.NO_PROGRESS, r"no progress for (?P<seconds>\S+) s: (?P<cause>.*)"),
+    (Code.NO_CAPACITY, "waiting for a place: (?P<cause>.*)"),
+)
+_STOP_FIRST = " (stop-first: "
+_MAX_DEPTH = 4
+"""Updates nest their causes no deeper. Anything below is a task's own output, which may imitate these sentences."""
+
+
+def _update(text: str, depth: int = 0) -> Reason:
+    found = _match(text, _UPDATES, lambda cause: _update(cause, depth + 1)) if depth < _MAX_DEPTH else None
+    if found is not None:
+        return found
+    if re.match(r"waiting for \S+ \(", text):
+        return dependencies(text)
+    return task_error(text)
+
+
+def update(status: UpdateStatus) -> tuple[Reason | None, Reason | None]:
+    """Return an update's reason and its stop-first note, which share one message."""
+    stored = (status.reason, status.stop_first)
+    if status.message == "".join(each.text for each in stored if each is not None):
+        return stored
+    text, mark, note = status.message.partition(_STOP_FIRST)
+    stop_first = _made(Code.STOP_FIRST, mark + note, task_error(note.removesuffix(")"))) if mark else None
+    return current(status.reason, text, _update), stop_first
+
+
+# ---------------------------------------------------------------------------------------------- volumes
+
+
+def move_failure(text: str) -> Reason:
+    return _match(text, ((Code.MOVE_FAILED, r"volume (?P<volume>\S+): (?P<detail>.*)"),)) or other(text)
+
+
+def copy_failure(text: str) -> Reason:
+    missing = r"(?P<count>\d+) of its copies (?:is|are) missing: no other node can take its services"
+    return _match(text, ((Code.COPIES_MISSING, missing),)) or _made(Code.COPY_FAILED, text, detail=text)
+
+
+def backup_failure(text: str) -> Reason:
+    return _made(Code.BACKUP_FAILED, text, detail=text)

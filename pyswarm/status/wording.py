@@ -1,0 +1,247 @@
+"""The text of every reason, and the advice for it. No decision depends on anything in this module.
+
+A template is a format string, or a function for text with optional parts. Both get the reason's arguments by name,
+`cause` (the text of its first cause) and `causes` (all of them, separated by commas). A missing name is empty.
+
+Texts marked "Docker" are Swarm's own, which Docker's clients and users' scripts look for. Texts marked "0.2.0" are
+matched by managers or clients of that release: keep them for as long as such nodes can be part of a cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from pyswarm.objects import Reason
+from pyswarm.status.codes import Code
+
+
+class Fields(dict[str, str]):
+    """The values that a template can use."""
+
+    def __init__(self, reason: Reason, **more: str) -> None:
+        super().__init__(more)
+        self.update((each.name, each.value) for each in reason.arguments)
+        self.causes = reason.causes
+        if reason.causes:
+            self.update(cause=reason.causes[0].text, causes=", ".join(each.text for each in reason.causes))
+
+    def __missing__(self, name: str) -> str:
+        return ""
+
+
+Template = str | Callable[[Fields], str]
+
+
+def _with(text: str, name: str, suffix: str) -> Template:
+    """Return a template that appends `suffix` to `text` if the field `name` is set."""
+    return lambda fields: (text + suffix if fields[name] else text).format_map(fields)
+
+
+def _no_suitable_node(fields: Fields) -> str:
+    total = sum(int(each.argument("nodes")) for each in fields.causes)
+    if not total:
+        return "no suitable node (the cluster has no nodes)"
+    listed = ", ".join(f"{each.argument('nodes')} {each.text}" for each in fields.causes)
+    return f"no suitable node ({total} {'node' if total == 1 else 'nodes'}: {listed})"
+
+
+def _copies_missing(fields: Fields) -> str:
+    verb = "is" if fields["count"] == "1" else "are"
+    return f"{fields['count']} of its copies {verb} missing: no other node can take its services"
+
+
+def _volume_exclusive(fields: Fields) -> str:
+    volume = f"the volume {fields['volume']}" if fields["volume"] else "a slot's volume"
+    return f"{volume} serves one task at a time"
+
+
+TEXT: dict[str, Template] = {
+    Code.ERROR: "{detail}",
+    # These follow a number of nodes ("2 insufficient memory") or "the node is".
+    Code.NODE_NOT_READY: "not ready",
+    Code.NODE_DOWN: "down",
+    Code.NODE_DISCONNECTED: "disconnected",
+    Code.NODE_GONE: "gone",
+    Code.NODE_PAUSED: "paused",
+    Code.NODE_DRAINED: "drained",
+    Code.NODE_UNHEALTHY: "unhealthy ({check})",
+    Code.CONSTRAINT_INVALID: "not matching: {detail}",
+    Code.CONSTRAINT_UNMET: "not matching {constraint}",
+    Code.WRONG_PLATFORM: "not of platform {platforms}",
+    Code.MISSING_PLUGIN: "missing plugin {plugin}",
+    Code.MISSING_WIREGUARD: "without WireGuard for an encrypted network (packages wireguard-tools, wireguard-go)",
+    Code.MISSING_DEVICE: "without {device}",
+    Code.MISSING_DOCKER_SOCKET: "without Docker's socket (managers have it, and workers labelled {label}=true)",
+    Code.VOLUME_ELSEWHERE: "not holding the volume {volume}",
+    Code.VOLUME_BUSY: "still using the volume {volume} for a removed task",
+    Code.PREVIOUS_TASK_STOPPING: "still stopping the previous task",
+    Code.NAMESPACE_OWNER_ELSEWHERE: "not running {service}",
+    Code.INSUFFICIENT_CPU: "insufficient CPU",
+    Code.INSUFFICIENT_MEMORY: "insufficient memory",
+    Code.INSUFFICIENT_RESOURCE: "insufficient {kind}",
+    Code.MAX_REPLICAS: "at max_replicas_per_node ({limit})",
+    Code.HOST_PORT_IN_USE: "host port {port} in use",
+    # Tasks that have not started.
+    Code.NO_SUITABLE_NODE: _no_suitable_node,  # Docker
+    Code.ALLOCATION_FAILED: "{detail}",
+    Code.WAITING_FOR_VOLUME_NODE: _with(  # 0.2.0
+        "waiting for node {node}, which holds the volume {volume}: {cause}", "copy", "; copy on {copy}"
+    ),
+    Code.WAITING_FOR_VOLUME_MOVE: "waiting for the volume {volume}, which is moving to another node",
+    Code.WAITING_FOR_VOLUME_RESTORE: "waiting for the volume {volume}, which is being restored from its backup",
+    Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
+    Code.DEPENDENCY_UNMET: "{service} ({condition})",
+    Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",  # 0.2.0
+    # Tasks that failed.
+    Code.EXITED: "task: non-zero exit ({exit_code})",  # Docker
+    Code.OOM_KILLED: "task: non-zero exit ({exit_code}): OOM killed",  # Docker
+    Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),
+    Code.HOOK_FAILED: "{detail}",
+    Code.IMAGE_UNAVAILABLE: "{detail}",
+    Code.REGISTRY_DENIED: "{detail}",
+    Code.COMMAND_NOT_FOUND: "{detail}",
+    Code.COMMAND_NOT_EXECUTABLE: "{detail}",
+    Code.PORT_IN_USE: "{detail}",
+    Code.DISK_FULL: "{detail}",
+    Code.NETWORK_OWNER_STOPPED: "task: {task}, whose network it shares, has stopped",
+    Code.CONTAINER_LOST: "task: the container is gone (the node was restarted)",
+    Code.NODE_EXHAUSTED: "task: the node ran out of a resource: {detail}",
+    Code.AGENT_ERROR: "agent error in step {step}: {detail}",
+    Code.NODE_REMOVED: "its node was removed",
+    Code.NODE_DOWN_TOO_LONG: "its node has been down for 24 hours",
+    # Updates.
+    Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker, 0.2.0
+    Code.UPDATE_COMPLETED: "update completed",  # Docker
+    Code.UPDATE_PAUSED: "update paused due to {cause}",  # Docker
+    Code.UPDATE_ROLLED_BACK: "update rolled back due to {cause}",  # Docker
+    Code.ROLLBACK_REQUESTED: "manually requested rollback",  # Docker
+    Code.ROLLING_BACK: "rollback in progress",
+    Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
+    Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker
+    Code.TASK_FAILED: _with("failure or early termination of task {task}", "cause", ": {cause}"),  # Docker
+    Code.TASK_STUCK: _with("task {task} is {state}", "cause", " ({cause})"),
+    Code.NO_PROGRESS: "no progress for {seconds} s: {cause}",  # 0.2.0
+    Code.NO_CAPACITY: "waiting for a place: {cause}",  # 0.2.0
+    Code.STOP_FIRST: " (stop-first: {cause})",  # 0.2.0; appended to the update's message
+    Code.VOLUME_EXCLUSIVE: _volume_exclusive,
+    # Volumes.
+    Code.COPIES_MISSING: _copies_missing,  # 0.2.0
+    Code.COPY_FAILED: "{detail}",
+    Code.BACKUP_FAILED: "{detail}",
+    Code.MOVE_FAILED: "volume {volume}: {detail}",
+    Code.MOVE_NODE_REMOVED: "node {node} was removed",
+    Code.MOVE_NODE_UNREACHABLE: "node {node} is unreachable",
+    Code.RESTORE_CANCELLED: "it was cancelled by `volume update`",
+    # Nodes.
+    Code.JOINING: "joining",
+    Code.HEARTBEAT_FAILURE: "heartbeat failure",  # Docker
+    Code.SHUTTING_DOWN: "its machine is shutting down",
+    Code.SHUT_DOWN: "its machine was shut down",
+    Code.LEFT_CLUSTER: "it has left the swarm",
+}
+
+_NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED)
+_NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)
+
+
+def _volume_node_advice(fields: Fields) -> str:
+    node, volume, copy = fields["node"], fields["volume"], fields["copy"]
+    cause = fields.causes[0].code if fields.causes else ""
+    elsewhere = (
+        f"`pyswarm volume update --node {copy} {volume}` starts the service from the copy on {copy}."
+        if copy
+        else f"`pyswarm volume update --node NODE {volume}` starts the service on NODE. "
+        "If NODE has no copy, the volume starts empty."
+    )
+    if cause == Code.NODE_GONE:
+        return elsewhere
+    if cause in _NODE_LOST:
+        return f"Bring {node} back. If it is gone permanently, {elsewhere}"
+    move = f"`pyswarm volume move {volume} NODE`"
+    if cause in _NODE_INACTIVE:
+        return f"Run `pyswarm node update --availability active {node}`, or move the data with {move}."
+    return f"Move the data to another node with {move}."
+
+
+def _constraint_advice(fields: Fields) -> str:
+    if fields["label"]:
+        return f"Add the label to a node: `pyswarm node update --label-add {fields['label']} NODE`."
+    return "Change the placement constraint, or check the nodes with `pyswarm node inspect --pretty NODE`."
+
+
+_NOT_IN_IMAGE = "The command is not in the image. Check `command`, `entrypoint` and `healthcheck`."
+_MORE_MEMORY = (
+    "Raise the memory limit (`deploy.resources.limits.memory`), or make the service use less memory."
+)
+_RESERVE_LESS = (
+    "Reserve less (`deploy.resources.reservations`), or add a node with `pyswarm join-token worker`."
+)
+_ACTIVATE = "Activate a node with `pyswarm node update --availability active NODE`."
+_START_NODES = "Start the nodes that are down. See `pyswarm node ls` and `pyswarm why NODE`."
+
+
+def _exit_advice(fields: Fields) -> str:
+    by_exit_code = {
+        "127": _NOT_IN_IMAGE,
+        "137": f"It was killed, possibly for lack of memory. {_MORE_MEMORY}",
+    }
+    return by_exit_code.get(fields["exit_code"], f"Check its logs with `pyswarm logs {fields['name']}`.")
+
+
+def _health_advice(fields: Fields) -> str:
+    if fields["exit_code"] == "127":
+        return _NOT_IN_IMAGE
+    return (
+        "Run the health check yourself with `pyswarm exec TASK COMMAND`. "
+        "If the service starts slowly, set a longer `start_period`."
+    )
+
+
+ADVICE: Mapping[str, Template] = {
+    Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
+    Code.REGISTRY_DENIED: "The registry refused access. Check the image name. For a private image, run "
+    "`pyswarm login` and deploy with `--with-registry-auth`.",
+    Code.IMAGE_UNAVAILABLE: "Check the image name and tag. To use your own image, add `build:` to the Compose file "
+    "or run `pyswarm image build`.",
+    Code.INSUFFICIENT_CPU: _RESERVE_LESS,
+    Code.INSUFFICIENT_MEMORY: _RESERVE_LESS,
+    Code.CONSTRAINT_UNMET: _constraint_advice,
+    Code.CONSTRAINT_INVALID: _constraint_advice,
+    Code.NODE_DRAINED: _ACTIVATE,
+    Code.NODE_PAUSED: _ACTIVATE,
+    Code.NODE_UNHEALTHY: "Find the node's problem with `pyswarm doctor --all`.",
+    Code.VOLUME_ELSEWHERE: "The node that holds the volume must be up. `pyswarm volume inspect {volume}` names it.",
+    Code.HOST_PORT_IN_USE: "Publish another port, or run no more replicas than there are nodes.",
+    Code.NODE_DOWN: _START_NODES,
+    Code.NODE_DISCONNECTED: _START_NODES,
+    Code.NODE_NOT_READY: _START_NODES,
+    Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
+    Code.OOM_KILLED: _MORE_MEMORY,
+    Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
+    Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "
+    "the mounted directory.",
+    Code.UNHEALTHY: _health_advice,
+    Code.DISK_FULL: "Free disk space on the node. See `pyswarm system df` and `pyswarm system prune`.",
+    Code.EXITED: _exit_advice,
+}
+"""What to do about a reason; `name` is the service's name. If several reasons apply, the first one here is used."""
+
+
+def _render(template: Template, fields: Fields) -> str:
+    return template.format_map(fields) if isinstance(template, str) else template(fields)
+
+
+def text(reason: Reason) -> str:
+    """Render a reason. For a code of a newer version, return the text that came with it."""
+    template = TEXT.get(reason.code)
+    return (reason.text or reason.code) if template is None else _render(template, Fields(reason))
+
+
+def advice(*reasons: Reason | None, name: str = "") -> str:
+    """Return the best advice for these reasons and their causes, for the service `name`; "" if there is none."""
+    by_code: dict[str, Reason] = {}
+    for reason in filter(None, reasons):
+        for each in reason.walk():
+            by_code.setdefault(each.code, each)
+    best = next((code for code in ADVICE if code in by_code), None)
+    return "" if best is None else _render(ADVICE[best], Fields(by_code[best], name=name))
