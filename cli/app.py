@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 import click
 
 from cli.lazy import option_set
-from pyswarm.errors import Invalid, PyswarmError, Unavailable, Untrusted
+from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unreachable, Untrusted
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -146,14 +146,12 @@ class App:
         async with self.client(at_once=at_once) as client:
             try:
                 return await work(client)
-            except Unavailable as error:
-                raise _named(error, client.target) from None
+            except Unreachable as error:
+                raise _connection_error(error, client.target) from None
 
 
-def _named(error: Unavailable, target: str) -> Unavailable:
-    """gRPC's own words for a manager that cannot be reached, with the manager's address before them."""
-    if not str(error).startswith("failed to connect"):
-        return error
+def _connection_error(error: Unreachable, target: str) -> Unavailable:
+    """Return an error that names the unreachable manager and what to check."""
     address = target.rpartition("///")[2].removeprefix("ipv4:").removeprefix("ipv6:")
     if isinstance(error, Untrusted):
         return Unavailable(

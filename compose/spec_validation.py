@@ -1,75 +1,85 @@
-"""What the managers would refuse of a stack, told at the lines of its file. Their rules (`pyswarm.validation.validate`)
-are the only ones: this says where in a Compose file the field of a spec comes from."""
+"""Reports the managers' validation errors at the lines of a Compose file.
+
+The rules are in `pyswarm.validation`. This module only maps the fields of a spec to Compose attributes."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections.abc import Mapping
 
 from compose.errors import Report
 from compose.project import Project
-from pyswarm.errors import Invalid
+from pyswarm.errors import FieldPath, InvalidFields
 from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
 from pyswarm.validation import validate
 from pyswarm.validation.address_pools import checked_pools
 
-_PLACES: Sequence[tuple[str, tuple[str, ...]]] = (
-    ("image", ("image",)),
-    ("env[", ("environment",)),
-    ("log_driver", ("logging",)),
-    ("resources.limits", ("deploy", "resources", "limits")),
-    ("resources.reservations", ("deploy", "resources", "reservations")),
-    ("restart_policy", ("deploy", "restart_policy")),
-    ("placement.strategy", ("x-pyswarm", "placement_strategy")),
-    ("placement", ("deploy", "placement")),
-    ("mounts", ("volumes",)),
-    ("secrets", ("secrets",)),
-    ("configs", ("configs",)),
-    ("healthcheck", ("healthcheck",)),
-    *((name, (name,)) for name in ("stop_grace_period", "stop_signal", "cap_add", "cap_drop")),
-    ("update_config", ("deploy", "update_config")),
-    ("rollback_config", ("deploy", "rollback_config")),
-    ("mode", ("deploy",)),
-    ("ports", ("ports",)),
-    ("autoscale", ("x-pyswarm", "autoscale")),
-    ("schedule", ("x-pyswarm", "schedule")),
-    ("volumes", ("x-pyswarm",)),
-    ("depends_on", ("depends_on",)),
-    *((name, (name,)) for name in ("hostname", "pid", "ipc", "uts", "userns_mode", "ulimits", "networks")),
+_SAME_NAME = (
+    *(
+        "image",
+        "secrets",
+        "configs",
+        "healthcheck",
+        "stop_grace_period",
+        "stop_signal",
+        "cap_add",
+        "cap_drop",
+    ),
+    *("ports", "depends_on", "hostname", "pid", "ipc", "uts", "userns_mode", "ulimits", "networks"),
 )
-"""Beginnings of fields in specs, and where a service says them. The first that fits counts."""
-_MOUNT = re.compile(r"mounts\[(\d+)\]")
-"""The only list of a spec that begins in the order of the file."""
+_ATTRIBUTES: Mapping[FieldPath, FieldPath] = {
+    **{(name,): (name,) for name in _SAME_NAME},
+    ("env",): ("environment",),
+    ("log_driver",): ("logging",),
+    ("mounts",): ("volumes",),
+    ("mode",): ("deploy",),
+    ("resources", "limits"): ("deploy", "resources", "limits"),
+    ("resources", "reservations"): ("deploy", "resources", "reservations"),
+    ("restart_policy",): ("deploy", "restart_policy"),
+    ("placement",): ("deploy", "placement"),
+    ("update_config",): ("deploy", "update_config"),
+    ("rollback_config",): ("deploy", "rollback_config"),
+    ("placement", "strategy"): ("x-pyswarm", "placement_strategy"),
+    **{
+        (name,): ("x-pyswarm", name)
+        for name in ("autoscale", "schedule", "volumes_per_slot", "volumes_move_after")
+    },
+}
+"""The Compose attribute for each field of a service's spec. The longest matching prefix of a path is used."""
 
 
 def check_service(name: str, spec: ServiceSpec, project: Project, report: Report) -> None:
-    """Report what the managers would refuse of a service."""
-    for text in validate.service_problems(spec):
-        start, steps = next(((start, steps) for start, steps in _PLACES if text.startswith(start)), ("", ()))
-        mount = _MOUNT.match(text)
-        index = (int(mount[1]),) if mount and int(mount[1]) < len(project.services[name].volumes) else ()
-        report.error(text.removeprefix(f"{start}: "), *project.place("services", name, *steps, *index))
+    """Report each invalid field of a service at the attribute that sets it."""
+    for problem in validate.invalid_service_fields(spec):
+        field = problem.path[:2] if problem.path[:2] in _ATTRIBUTES else problem.path[:1]
+        steps = _ATTRIBUTES.get(field, ())
+        match problem.path:  # mounts are the only list of a spec that starts in the file's order
+            case ("mounts", int(index), *_) if index < len(project.services[name].volumes):
+                steps = (*steps, index)
+            case _:
+                pass
+        text = problem.text if steps and problem.path == field else str(problem)
+        report.error(text, *project.place("services", name, *steps))
 
 
 def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -> None:
-    """Report what the managers would refuse of a volume."""
+    """Report the invalid fields of a volume."""
     try:
         validate.volume(spec)
-    except Invalid as error:
-        text = str(error).removeprefix(f"invalid volume {spec.name!r}: ")
-        report.error(text, *project.place("volumes", key))
+    except InvalidFields as error:
+        _report(error, report, project, "volumes", key)
 
 
 def check_network(key: str, spec: NetworkSpec, project: Project, report: Report) -> None:
-    """Report what the managers would refuse of a network."""
+    """Report the invalid fields of a network."""
     try:
         validate.network(spec)
-    except Invalid as error:
-        report.error(
-            str(error).removeprefix(f"invalid network {spec.name!r}: "), *project.place("networks", key)
-        )
+    except InvalidFields as error:
+        _report(error, report, project, "networks", key)
     try:
         checked_pools(spec)
-    except Invalid as error:
-        text = str(error).removeprefix(f"network {spec.name}: ")
-        report.error(text, *project.place("networks", key, "ipam"))
+    except InvalidFields as error:
+        _report(error, report, project, "networks", key, "ipam")
+
+
+def _report(error: InvalidFields, report: Report, project: Project, *steps: str) -> None:
+    report.error("; ".join(map(str, error.problems)), *project.place(*steps))

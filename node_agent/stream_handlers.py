@@ -117,7 +117,7 @@ class Answers:
 
 
 def failure(error: PyswarmError) -> AnswerMessage:
-    return AnswerMessage(reply=NodeReply(kind="error", text=str(error), error_class=type(error).__name__))
+    return AnswerMessage(reply=NodeReply.of_error(error))
 
 
 async def _exec_inputs(inputs: AsyncIterator[AnswerInput]) -> AsyncIterator[ExecInput]:

@@ -6,7 +6,8 @@ from the class in one place each (`pyswarm.transport.rpc`, `engine_api.structs`,
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
 
 
 class PyswarmError(Exception):
@@ -17,12 +18,59 @@ class Invalid(PyswarmError):
     """The request or file is wrong; the same request will fail again. Correct it."""
 
 
+FieldPath = tuple[str | int, ...]
+"""The location of a field in a spec: `("mounts", 0, "target")` is `mounts[0].target`."""
+
+
+def path_text(path: FieldPath) -> str:
+    """Format a field path for a message."""
+    return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix(".")
+
+
+class FieldProblem(NamedTuple):
+    """One invalid field of a spec. Code uses `path` to locate the field; `text` is only shown to users."""
+
+    path: FieldPath
+    text: str
+    names_field: bool = False
+    """Whether `text` already names the field, so that messages need no path in front of it."""
+
+    def __str__(self) -> str:
+        return self.text if self.names_field else f"{path_text(self.path)}: {self.text}"
+
+
+class InvalidFields(Invalid):
+    """A spec has invalid fields. `problems` lists them; other processes receive a plain `Invalid`."""
+
+    def __init__(self, problems: Iterable[FieldProblem], subject: str = "") -> None:
+        self.problems = tuple(problems)
+        listed = "; ".join(map(str, self.problems))
+        super().__init__(f"{subject}: {listed}" if subject else listed)
+
+
+def invalid_field(path: FieldPath, text: str) -> InvalidFields:
+    """Return the error for a single invalid field."""
+    return InvalidFields([FieldProblem(path, text)])
+
+
 class NotFound(PyswarmError):
     """The named object does not exist."""
 
 
+class NoSuchFile(NotFound):
+    """The container exists, but the path inside it does not."""
+
+
 class Conflict(PyswarmError):
     """The object exists already, is in use, or was changed since it was read. Read again, then decide."""
+
+
+class AlreadyExists(Conflict):
+    """Another object of the same kind has this name."""
+
+
+class InUse(Conflict):
+    """The object cannot be removed because other objects use it."""
 
 
 class Locked(Conflict):
@@ -40,8 +88,12 @@ class Unavailable(PyswarmError):
     """A part is not reachable or has no leader right now. The same request may succeed later."""
 
 
-class Untrusted(Unavailable):
-    """Who answers there shows a certificate that no root which is trusted here has signed."""
+class Unreachable(Unavailable):
+    """This process could not connect to the server."""
+
+
+class Untrusted(Unreachable):
+    """The server's certificate is not signed by a trusted root CA."""
 
 
 class PermissionDenied(PyswarmError):
@@ -73,25 +125,38 @@ class MissingProgram(Fatal):
         super().__init__(f"{program} is not installed{reason}: install it with `apt-get install {package}`")
 
 
-_ON_THE_WIRE: Mapping[str, type[PyswarmError]] = {
-    cls.__name__: cls
-    for cls in (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
-} | {"MissingProgram": Fatal}
+_CLASSES = (Invalid, NotFound, Conflict, Locked, Unavailable, PermissionDenied, Removed, Fatal)
+"""The classes that every release knows. Older releases treat any other name as a plain `PyswarmError`."""
+_KINDS = (NoSuchFile, AlreadyExists, InUse)
+"""Newer subclasses. Their name travels in a separate field, which older releases ignore."""
+_BY_NAME: Mapping[str, type[PyswarmError]] = {cls.__name__: cls for cls in (*_CLASSES, *_KINDS)} | {
+    "MissingProgram": Fatal
+}
 
 
-def named(name: str, text: str) -> PyswarmError:
-    """An error of the class called `name`, as another process sent it; of the root class if there is none."""
-    return _ON_THE_WIRE.get(name, PyswarmError)(text)
+def class_name(error: BaseException) -> str:
+    """Return the name under which an error is sent: its nearest base class that every release knows."""
+    return next((cls for cls in type(error).__mro__ if cls in _CLASSES), PyswarmError).__name__
+
+
+def kind_name(error: BaseException) -> str:
+    """Return the name of the error's more specific class, which is sent next to `class_name`; "" if it has none."""
+    return next((cls.__name__ for cls in _KINDS if isinstance(error, cls)), "")
+
+
+def named(name: str, text: str, kind: str = "") -> PyswarmError:
+    """Recreate an error that another process sent, as the most specific class that this release knows."""
+    return (_BY_NAME.get(kind) or _BY_NAME.get(name, PyswarmError))(text)
 
 
 CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE, UNAUTHENTICATED = 1, 4, 14, 16
 """gRPC's numbers of what it says by itself."""
 
 
-def of_status(code: int, text: str, name: str = "") -> PyswarmError:
-    """The error that a call has ended with: the one called `name` that the other side has raised, or gRPC's own."""
+def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmError:
+    """Return the error for a failed call: the one that the server raised (`name`, `kind`), or else gRPC's own."""
     if name:
-        return named(name, text)
+        return named(name, text, kind)
     if code == DEADLINE_EXCEEDED:
         return Unavailable("no answer came in time: the other side is overloaded or cut off, try again")
     if code in (UNAVAILABLE, CANCELLED):

@@ -16,7 +16,7 @@ from engine_api.events.local_events import in_container
 from engine_api.http.progress import body, sent
 from engine_api.http.request import Call, Route, done
 from pyswarm.api.node_commands import ReadFiles, StatFile, WriteFiles
-from pyswarm.errors import Invalid, NotFound
+from pyswarm.errors import Invalid, NoSuchFile
 from pyswarm.remote import node_client
 
 STAT = "X-Docker-Container-Path-Stat"
@@ -38,12 +38,13 @@ def reached(container: Container) -> Container:
 
 @contextmanager
 def _named(call: Call) -> Generator[None]:
-    """A file that is not there, in docker's words."""
+    """Report a missing file in Docker's wording, which its clients match on."""
     try:
         yield
-    except NotFound as error:
-        missing = f"Could not find the file {call.text('path')} in container {call.part('id')}"
-        raise NotFound(missing if str(error).startswith("Could not find the file") else str(error)) from None
+    except NoSuchFile:
+        raise NoSuchFile(
+            f"Could not find the file {call.text('path')} in container {call.part('id')}"
+        ) from None
 
 
 async def _stat(call: Call, container: Container) -> dict[str, str]:

@@ -14,7 +14,7 @@ from aiohttp import web
 from engine_api.http.request import Call
 from pyswarm.api.node_commands import NodeRequest
 from pyswarm.concurrency import filled, run_concurrently
-from pyswarm.errors import PyswarmError, named
+from pyswarm.errors import PyswarmError, class_name, named
 from pyswarm.remote.node_client import Say, pieces
 
 CHUNK = 512 * 1024
@@ -76,7 +76,7 @@ async def stream(
         except PyswarmError as error:
             text = worded(str(error))
             if not response.prepared:
-                raise named(type(error).__name__, text) from None
+                raise named(class_name(error), text) from None
             code = _CODE.search(text)
             detail = {"code": int(code[1]), "message": text} if code is not None else {"message": text}
             await write({"errorDetail": detail, "error": text})

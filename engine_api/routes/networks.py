@@ -18,7 +18,7 @@ from engine_api.structs.fields import as_object
 from pyswarm.docker.filters import by_key, met
 from pyswarm.docker.names import part_of
 from pyswarm.docker.pruning import chosen
-from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.errors import AlreadyExists, Conflict, InUse, NotFound, PermissionDenied
 from pyswarm.objects import Network
 from pyswarm.specs import Driver, NetworkSpec
 
@@ -115,9 +115,8 @@ async def create(call: Call) -> web.Response:
         raise PermissionDenied(f"operation is not permitted on predefined {spec.name} network")
     try:
         return answer({"Id": (await call.client.create(spec)).id, "Warning": ""}, 201)
-    except Conflict as error:
-        known = str(error) == f"network {spec.name} already exists"
-        raise Conflict(f"network with name {spec.name} already exists") if known else error from None
+    except AlreadyExists:
+        raise AlreadyExists(f"network with name {spec.name} already exists") from None
 
 
 async def remove(call: Call) -> web.Response:
@@ -126,9 +125,7 @@ async def remove(call: Call) -> web.Response:
         raise PermissionDenied(f"{name} is a pre-defined network and cannot be removed")
     try:
         await call.client.remove("network", name)
-    except Conflict as error:
-        if "in use" not in str(error):
-            raise
+    except InUse as error:
         found = await call.client.get(Network, name)
         on_it = _members(found, containers(await call.client.services(), await call.client.tasks()))
         names = ", ".join(f'name:"{each["Name"]}" id:"{each["EndpointID"][:12]}"' for each in on_it.values())

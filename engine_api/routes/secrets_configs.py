@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Generic, Literal, TypeVar
@@ -12,7 +11,6 @@ from aiohttp import web
 from engine_api import structs
 from engine_api.http.request import Call, Route, answer, done
 from pyswarm.docker.gotemplate import Struct
-from pyswarm.errors import Conflict
 from pyswarm.objects import Config, Secret
 from pyswarm.specs import ConfigSpec, SecretSpec
 
@@ -47,10 +45,7 @@ class Payload(Generic[T]):
         return done()
 
     async def remove(self, call: Call) -> web.Response:
-        try:
-            await call.client.remove(self.kind, call.part("id"))
-        except Conflict as error:
-            raise Conflict(in_use(str(error))) from None
+        await call.client.remove(self.kind, call.part("id"))
         return done(204)
 
     @property
@@ -62,15 +57,6 @@ class Payload(Generic[T]):
             Route("POST", f"/{self.kind}s/{{id}}/update", self.update),
             Route("DELETE", f"/{self.kind}s/{{id}}", self.remove),
         )
-
-
-def in_use(text: str) -> str:
-    """Why a secret or config stays, in docker's words."""
-    found = re.fullmatch(r"(secret|config) (\S+) is in use by the following service\(s\): (.*)", text)
-    if found is None:
-        return text
-    kind, name, users = found.groups()
-    return f"{kind} '{name}' is in use by the following service{'s' if ',' in users else ''}: {users}"
 
 
 ROUTES = (

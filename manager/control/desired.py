@@ -13,7 +13,7 @@ from manager.allocator import check_ports
 from manager.control import query
 from manager.planner import Transaction
 from manager.state import View
-from pyswarm.errors import Conflict, Invalid, NotFound
+from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound
 from pyswarm.images.references import registry_of
 from pyswarm.objects import (
     Cluster,
@@ -223,7 +223,7 @@ def check_free(view: View, cls: type[Service | Network | Volume | Secret | Confi
             f"{what} {name} is still being removed{left and f': {left}'}: try again when it is gone",
             taken,
         )
-    raise Conflict(f"{what} {name} already exists")
+    raise AlreadyExists(f"{what} {name} already exists")
 
 
 def _not_stopped(view: View, removed: Service | Network) -> list[str]:

@@ -14,7 +14,7 @@ from manager.orchestrator.volume_replication import backup_secret
 from manager.planner import Transaction
 from manager.scheduler.volume_affinity import writers
 from manager.state import View
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict, InUse, Invalid
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -72,11 +72,14 @@ def _refuse_in_use(view: View, obj: Secret | Config | Volume | Network) -> None:
     users = users_of(view, obj)
     if users:
         what = type(obj).__name__.lower()
-        raise Conflict(f"{what} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
+        if isinstance(obj, Secret | Config):  # Docker's wording, which its clients show unchanged
+            services = "services" if len(users) > 1 else "service"
+            raise InUse(f"{what} '{obj.spec.name}' is in use by the following {services}: {', '.join(users)}")
+        raise InUse(f"{what} {obj.spec.name} is in use by the following service(s): {', '.join(users)}")
     if isinstance(obj, Secret):
         needed = (v for v in view.volumes() if backup_secret(view, v) == obj and writers(view, v.spec.name))
         if names := ", ".join(volume.spec.name for volume in needed):
-            raise Conflict(
+            raise InUse(
                 f"secret {obj.spec.name} is in use by the backups of the following volume(s): {names}"
             )
 

@@ -65,7 +65,7 @@ def refusal(error: Exception, path: str) -> Refused:
     if isinstance(error, Refused):
         return error
     if isinstance(error, FileNotFoundError):
-        return Refused("NotFound", f"Could not find the file {path} in the container")
+        return Refused("NoSuchFile", f"Could not find the file {path} in the container")
     if isinstance(error, OSError) and error.errno == errno.EROFS:
         # Only writing meets it, so this is behind the container's root.
         own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev

@@ -30,7 +30,7 @@ class Commands:
                     yield reply
                 yield NodeReply(kind="result", text=json.dumps(work.result()))
         except PyswarmError as error:
-            yield NodeReply(kind="error", text=str(error), error_class=type(error).__name__)
+            yield NodeReply.of_error(error)
 
     def _request(self, command: NodeCommand) -> tuple[NodeRequest[object], Handler]:
         found = self._handlers.get(command.verb)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
+from pyswarm.errors import PyswarmError, class_name, kind_name
 from pyswarm.transport.message import Message, dataclass
 
 
@@ -108,3 +109,12 @@ class NodeReply(Message):
     data: bytes = b""
     error_class: str = ""
     """Name of the class of pyswarm.errors for `error`."""
+    error_kind: str = ""
+    """Name of the error's more specific class, if it has one (`pyswarm.errors.kind_name`)."""
+
+    @staticmethod
+    def of_error(error: PyswarmError) -> NodeReply:
+        """Return the reply that reports an error."""
+        return NodeReply(
+            kind="error", text=str(error), error_class=class_name(error), error_kind=kind_name(error)
+        )

@@ -131,7 +131,7 @@ async def _replies(
     async with aclosing(client.command(inputs())) as replies:
         async for reply in replies:
             if reply.kind == "error":
-                raise named(reply.error_class, reply.text)
+                raise named(reply.error_class, reply.text, reply.error_kind)
             yield reply
             if reply.kind == "result":
                 return

@@ -41,6 +41,7 @@ from pyswarm.errors import (
     PyswarmError,
     Removed,
     Unavailable,
+    Unreachable,
     Untrusted,
 )
 from pyswarm.transport import wire
@@ -59,6 +60,8 @@ CODES: Sequence[tuple[type[PyswarmError], grpc.StatusCode]] = (
     (Fatal, grpc.StatusCode.INTERNAL),
 )
 CLASS_KEY = "pyswarm-error"
+KIND_KEY = "pyswarm-error-kind"
+"""Metadata of a failed call: the error's class and its more specific kind (`pyswarm.errors.kind_name`)."""
 FORWARDED_KEY = "pyswarm-forwarded"
 """Metadata of a call that another manager has handed on."""
 FOR_KEY = "pyswarm-for"
@@ -68,6 +71,8 @@ BY_KEY = "pyswarm-by"
 """Metadata of such a call: the name of who asks, percent-encoded."""
 UNTRUSTED = "CERTIFICATE_VERIFY_FAILED"
 """In what gRPC says of a server whose certificate it does not trust."""
+NOT_CONNECTED = "failed to connect"
+"""The start of gRPC's message when no connection could be made. gRPC has no separate status code for this."""
 MAX_MESSAGE = 32 * 1024 * 1024
 """Bytes; a deploy of a thousand services is about one."""
 MAX_METADATA = 64 * 1024
@@ -227,7 +232,10 @@ async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, 
     else:
         log.error("%s failed", method.path, exc_info=error)
     text = str(error) if isinstance(error, PyswarmError) else f"{type(error).__name__}: {error}"
-    await context.abort(code, _fitting(text), ((CLASS_KEY, name),))
+    metadata = [(CLASS_KEY, name)]
+    if kind := errors.kind_name(error):
+        metadata.append((KIND_KEY, kind))
+    await context.abort(code, _fitting(text), tuple(metadata))
 
 
 def _fitting(text: str) -> str:
@@ -315,7 +323,9 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
     name = metadata.get(CLASS_KEY, "")
     if not name and UNTRUSTED in text:
         return Untrusted(text)
-    return errors.of_status(cast("int", error.code().value[0]), text, name)
+    if not name and text.startswith(NOT_CONNECTED):
+        return Unreachable(text)
+    return errors.of_status(cast("int", error.code().value[0]), text, name, metadata.get(KIND_KEY, ""))
 
 
 @contextlib.contextmanager

@@ -15,7 +15,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from pyswarm.api import METHOD
-from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, of_status
+from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_status
 from pyswarm.transport import wire
 
 LARGEST_REQUEST = 48 * 1024
@@ -72,7 +72,7 @@ class LocalStub:
         except TimeoutError:
             raise of_status(DEADLINE_EXCEEDED, "") from None
         except OSError as error:
-            raise Unavailable(f"failed to connect to the manager: {error.strerror}") from None
+            raise Unreachable(f"failed to connect to the manager: {error.strerror}") from None
 
 
 def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
@@ -149,7 +149,10 @@ def _check(trailers: dict[str, str]) -> None:
         raise NotUnderstood(f"an answer without a status: {trailers}")
     if int(status):
         raise of_status(
-            int(status), unquote(trailers.get("grpc-message", "")), trailers.get("pyswarm-error", "")
+            int(status),
+            unquote(trailers.get("grpc-message", "")),
+            trailers.get("pyswarm-error", ""),
+            trailers.get("pyswarm-error-kind", ""),
         )
 
 

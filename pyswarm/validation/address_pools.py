@@ -4,60 +4,74 @@ from __future__ import annotations
 
 import ipaddress
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import FieldPath, FieldProblem, InvalidFields, invalid_field, path_text
 from pyswarm.specs import IpamPool, NetworkSpec
 
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 
 def checked_pools(spec: NetworkSpec) -> list[tuple[str, IPNetwork]]:
-    """The subnets that a spec asks for, each with its place in error messages. Raises Invalid for a network that can
-    have no addresses, or not these."""
+    """Return the subnets that a spec requests, each with a label for error messages.
+
+    Raises InvalidFields if the address settings are invalid."""
+    subject = f"network {spec.name}"
+    try:
+        return [(f"{subject}: {path_text(path)}", subnet) for path, subnet in _subnets(spec)]
+    except InvalidFields as error:
+        raise InvalidFields(error.problems, subject) from None
+
+
+def _subnets(spec: NetworkSpec) -> list[tuple[FieldPath, IPNetwork]]:
     if not spec.enable_ipv4 and not spec.enable_ipv6:
-        raise Invalid(f"network {spec.name}: enable IPv4 or IPv6: without both it can have no addresses")
-    seen: list[tuple[str, IPNetwork]] = []
+        text = "enable IPv4 or IPv6: without both it can have no addresses"
+        raise InvalidFields([FieldProblem(("enable_ipv4",), text, names_field=True)])
+    seen: list[tuple[FieldPath, IPNetwork]] = []
     for number, pool in enumerate(spec.ipam):
-        where = f"network {spec.name}: ipam[{number}]"
+        where = ("ipam", number)
         subnet = _check_pool(pool, spec, where)
         if subnet is None:
             continue
         if any(other.version == subnet.version for _, other in seen):
-            raise Invalid(f"{where}: a second IPv{subnet.version} subnet: a network has one of each family")
-        seen.append((f"{where}.subnet", subnet))
+            raise invalid_field(
+                where, f"a second IPv{subnet.version} subnet: a network has one of each family"
+            )
+        seen.append(((*where, "subnet"), subnet))
     return seen
 
 
-def _check_pool(pool: IpamPool, spec: NetworkSpec, where: str) -> IPNetwork | None:
+def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwork | None:
     if not pool.subnet:
         for name, text in (("ip_range", pool.ip_range), ("gateway", pool.gateway)):
             if text:
-                raise Invalid(f"{where}: {name} {text} needs a subnet: say which one it lies in")
+                raise invalid_field(where, f"{name} {text} needs a subnet: say which one it lies in")
         if pool.aux_addresses:
-            raise Invalid(f"{where}: aux_addresses need a subnet: say which one they lie in")
+            raise invalid_field(where, "aux_addresses need a subnet: say which one they lie in")
         return None
-    subnet = _subnet(pool.subnet, f"{where}.subnet")
+    subnet = _subnet(pool.subnet, (*where, "subnet"))
     if subnet.version == 4 and not spec.enable_ipv4:
-        raise Invalid(f"{where}.subnet: {subnet} is IPv4, which enable_ipv4 turned off")
+        raise invalid_field((*where, "subnet"), f"{subnet} is IPv4, which enable_ipv4 turned off")
     if subnet.version == 6 and not spec.enable_ipv6:
-        raise Invalid(f"{where}.subnet: {subnet} is IPv6: set enable_ipv6 to use it")
+        raise invalid_field((*where, "subnet"), f"{subnet} is IPv6: set enable_ipv6 to use it")
     if subnet.num_addresses < 8:
-        raise Invalid(
-            f"{where}.subnet: {subnet} has no room for tasks: use /{subnet.max_prefixlen - 3} or wider"
+        raise invalid_field(
+            (*where, "subnet"), f"{subnet} has no room for tasks: use /{subnet.max_prefixlen - 3} or wider"
         )
     if subnet.is_multicast or subnet.is_loopback:
-        raise Invalid(f"{where}.subnet: {subnet} is not for machines: use a private one, e.g. 10.10.0.0/24")
+        raise invalid_field(
+            (*where, "subnet"), f"{subnet} is not for machines: use a private one, e.g. 10.10.0.0/24"
+        )
     if pool.ip_range:
-        ip_range = _subnet(pool.ip_range, f"{where}.ip_range")
+        ip_range = _subnet(pool.ip_range, (*where, "ip_range"))
         if ip_range.version != subnet.version or not _within(ip_range, subnet):
-            raise Invalid(f"{where}.ip_range: {ip_range} does not lie in the subnet {subnet}")
+            raise invalid_field((*where, "ip_range"), f"{ip_range} does not lie in the subnet {subnet}")
     if pool.gateway:
-        _check_address(pool.gateway, subnet, f"{where}.gateway")
+        _check_address(pool.gateway, subnet, (*where, "gateway"))
     for name, address in sorted(pool.aux_addresses.items()):
-        _check_address(address, subnet, f"{where}.aux_addresses.{name}")
+        _check_address(address, subnet, (*where, "aux_addresses", name))
     return subnet
 
 
-def _subnet(text: str, where: str) -> IPNetwork:
+def _subnet(text: str, where: FieldPath) -> IPNetwork:
     try:
         return ipaddress.ip_network(text)
     except ValueError:
@@ -65,8 +79,8 @@ def _subnet(text: str, where: str) -> IPNetwork:
     try:
         loose = ipaddress.ip_network(text, strict=False)
     except ValueError:
-        raise Invalid(f"{where}: {text!r} is not a subnet: write it as 10.10.0.0/24") from None
-    raise Invalid(f"{where}: {text} has bits set behind the prefix: do you mean {loose}?")
+        raise invalid_field(where, f"{text!r} is not a subnet: write it as 10.10.0.0/24") from None
+    raise invalid_field(where, f"{text} has bits set behind the prefix: do you mean {loose}?")
 
 
 def _within(inner: IPNetwork, outer: IPNetwork) -> bool:
@@ -75,12 +89,12 @@ def _within(inner: IPNetwork, outer: IPNetwork) -> bool:
     )
 
 
-def _check_address(text: str, subnet: IPNetwork, where: str) -> None:
+def _check_address(text: str, subnet: IPNetwork, where: FieldPath) -> None:
     try:
         address = ipaddress.ip_address(text)
     except ValueError:
-        raise Invalid(f"{where}: {text!r} is not an IP address") from None
+        raise invalid_field(where, f"{text!r} is not an IP address") from None
     if address not in subnet:
-        raise Invalid(f"{where}: {text} does not lie in the subnet {subnet}")
+        raise invalid_field(where, f"{text} does not lie in the subnet {subnet}")
     if address == subnet.network_address or (subnet.version == 4 and address == subnet.broadcast_address):
-        raise Invalid(f"{where}: {text} stands for the subnet {subnet} itself: choose one in between")
+        raise invalid_field(where, f"{text} stands for the subnet {subnet} itself: choose one in between")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, invalid_field
 
 _ALL = (
     "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE "
@@ -44,7 +44,7 @@ def canonical(name: str, where: str) -> str:
     if full in ("ALL", "CAP_ALL"):
         return "ALL"
     if full not in _KNOWN:
-        raise Invalid(f"{where}: {name!r} is no Linux capability: see capabilities(7) for the names")
+        raise invalid_field((where,), f"{name!r} is no Linux capability: see capabilities(7) for the names")
     return full
 
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import Invalid, invalid_field
 from pyswarm.objects import Node, NodeState, Service
 from pyswarm.status import docker_socket
 
@@ -97,7 +97,7 @@ def parse_all(texts: Sequence[str], where: str = "") -> tuple[Constraint, ...]:
         except Invalid as error:
             if not where:
                 raise
-            raise Invalid(f"{where}.constraints[{number}]: {error}") from None
+            raise invalid_field((where, "constraints", number), str(error)) from None
     return tuple(parsed)
 
 

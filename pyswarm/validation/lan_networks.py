@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from pyswarm.errors import FieldProblem
 from pyswarm.specs import Driver, NetworkSpec
 
 MODES: Mapping[str, Mapping[str, int]] = {
@@ -34,15 +35,27 @@ def lan_of(driver: Driver) -> Lan | None:
 
 
 def problems(spec: NetworkSpec) -> Iterator[str]:
-    """What is wrong or missing with such a network."""
+    """Yield a message for each of `invalid_fields`."""
+    return map(str, invalid_fields(spec))
+
+
+def invalid_fields(spec: NetworkSpec) -> Iterator[FieldProblem]:
+    """Yield the invalid or missing settings of a macvlan or ipvlan network."""
     lan = lan_of(spec.driver)
     if lan is None:
         return
     if not lan.parent:
-        yield f"options: {PARENT}: name the machines' link that containers join, like {PARENT}=eth0"
+        yield FieldProblem(
+            ("options",), f"{PARENT}: name the machines' link that containers join, like {PARENT}=eth0"
+        )
     if lan.mode not in MODES[lan.kind]:
-        yield f"options: {lan.kind}_mode: {lan.mode!r} is none of {', '.join(MODES[lan.kind])}"
+        yield FieldProblem(
+            ("options",), f"{lan.kind}_mode: {lan.mode!r} is none of {', '.join(MODES[lan.kind])}"
+        )
     if not any(pool.subnet for pool in spec.ipam):
-        yield "ipam: give the subnet of the link's own network, and an ip_range in it that nobody else gives away"
+        yield FieldProblem(
+            ("ipam",),
+            "give the subnet of the link's own network, and an ip_range in it that nobody else gives away",
+        )
     if spec.ingress:
-        yield "ingress: the routing mesh is an overlay network"
+        yield FieldProblem(("ingress",), "the routing mesh is an overlay network")

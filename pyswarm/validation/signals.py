@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 from collections.abc import Mapping
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import invalid_field
 
 _NAMES: Mapping[str, int] = {
     name[3:]: int(number)
@@ -26,7 +26,9 @@ def signal_number(text: str, where: str = "signal") -> int:
     else:
         number = _NAMES.get(name, 0)
     if not 1 <= number <= _RTMAX:
-        raise Invalid(f"{where}: {text!r} is no signal: write a name as `SIGTERM` or a number from 1 to 64")
+        raise invalid_field(
+            (where,), f"{text!r} is no signal: write a name as `SIGTERM` or a number from 1 to 64"
+        )
     return number
 
 

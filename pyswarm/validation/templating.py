@@ -10,13 +10,13 @@ from functools import partial
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import PROJECT_LABEL
-from pyswarm.errors import Invalid
+from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.specs import ContainerSpec, FileReference, Mount, Platform, ServiceSpec
 
 Functions = Mapping[str, Callable[..., str]]
-Expand = Callable[[str, str], str]
-"""Where a text stands, and the text -> what it says."""
+Expand = Callable[[FieldPath, str], str]
+"""Expands a template, given its field and its text."""
 
 
 def task_context(task: Task, node: Node) -> Struct:
@@ -45,13 +45,13 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
     """Carries out templates of a task, within one limit for all of them."""
     context, allowance = task_context(task, node), Allowance()
 
-    def expand(where: str, text: str) -> str:
+    def expand(where: FieldPath, text: str) -> str:
         if "{{" not in text:
             return text
         try:
             return Template(text, functions=functions).execute(context, allowance)
         except Invalid as error:
-            raise Invalid(f"{where}: {error}") from error
+            raise invalid_field(where, str(error)) from error
 
     return expand
 
@@ -73,18 +73,23 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     def variable(number: int, text: str) -> str:
         if PROJECT_LABEL in spec.labels and not re.search(r"[\s({$]\.(Service|Node|Task)\b", text):
             return text
-        return expand(f"env[{number}]", text)
+        return expand(("env", number), text)
 
     return replace(
         spec,
-        hostname=expand("hostname", spec.hostname),
+        hostname=expand(("hostname",), spec.hostname),
         env=tuple(variable(n, text) for n, text in enumerate(spec.env)),
         mounts=tuple(_expand_mount(n, mount, expand) for n, mount in enumerate(spec.mounts)),
     )
 
 
 def problems(spec: ServiceSpec) -> Sequence[str]:
-    """Why no node could carry out the service's templates, found with a task and a node that are made up."""
+    """Return a message for each of `invalid_fields`."""
+    return [str(problem) for problem in invalid_fields(spec)]
+
+
+def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
+    """Return the first template of a service that no node could expand, found by trying a placeholder task and node."""
     word = "x" * 64
     task = Task(
         id=word,
@@ -98,8 +103,9 @@ def problems(spec: ServiceSpec) -> Sequence[str]:
     description = NodeDescription(hostname=word, platform=Platform(os=word, architecture=word))
     try:
         expand_container(task, Node(id=word, description=description))
-    except Invalid as error:
-        return [str(error).replace(word, "x") + '; braces that are text are written {{"{{"}}']
+    except InvalidFields as error:
+        hint = '; braces that are text are written {{"{{"}}'
+        return [FieldProblem(each.path, each.text.replace(word, "x") + hint) for each in error.problems]
     return []
 
 
@@ -113,13 +119,13 @@ def _templates(spec: ContainerSpec) -> Sequence[str]:
 
 def _expand_mount(number: int, mount: Mount, expand: Expand) -> Mount:
     def all_of(entries: Mapping[str, str]) -> Mapping[str, str]:
-        return {key: expand(f"mounts[{number}]", value) for key, value in entries.items()}
+        return {key: expand(("mounts", number), value) for key, value in entries.items()}
 
     driver = mount.volume_driver
     return replace(
         mount,
-        source=expand(f"mounts[{number}].source", mount.source),
-        target=expand(f"mounts[{number}].target", mount.target),
+        source=expand(("mounts", number, "source"), mount.source),
+        target=expand(("mounts", number, "target"), mount.target),
         volume_labels=all_of(mount.volume_labels),
         volume_driver=replace(driver, options=all_of(driver.options)) if driver else None,
     )
@@ -147,7 +153,7 @@ def render_payload(
         "config": _look_up("config", spec.configs, configs),
     }
     try:
-        return _expander(task, node, functions)(where, item.spec.data.decode()).encode()
+        return _expander(task, node, functions)((where,), item.spec.data.decode()).encode()
     except UnicodeDecodeError as error:
         raise Invalid(f"{where}: a template must be UTF-8 text") from error
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import PurePosixPath
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields
 from pyswarm.specs import (
     AUTOSCALE_METRICS,
     KEEP,
@@ -42,7 +42,7 @@ from pyswarm.validation.log_drivers import problem as log_problem
 from pyswarm.validation.schedules import parse as parse_schedule
 from pyswarm.validation.signals import signal_number
 
-Problems = Iterator[str]
+Problems = Iterator[FieldProblem]
 
 LEAST_COPY_EVERY = 10.0
 LEAST_FAILOVER = 30.0
@@ -80,22 +80,27 @@ _TEMPLATE = re.compile(r"\{\{.*?\}\}")
 _ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster")
 
 
-def _refuse(what: str, problems: Iterable[str]) -> None:
-    """Raise Invalid with all problems, if there is any."""
+def _refuse(what: str, problems: Iterable[FieldProblem]) -> None:
+    """Raise InvalidFields with all problems, if there are any."""
     if found := list(problems):
-        raise Invalid(f"invalid {what}: " + "; ".join(found))
+        raise InvalidFields(found, f"invalid {what}")
+
+
+def invalid_service_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
+    """Return every invalid field of a service."""
+    return list(_service(spec))
 
 
 def service_problems(spec: ServiceSpec) -> Sequence[str]:
-    """All that is wrong with a service, each with the path of its field first."""
-    return list(_service(spec))
+    """Return a message for every invalid field of a service."""
+    return [str(problem) for problem in _service(spec)]
 
 
 def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
     """Raise Invalid unless the service could be created as it stands. What an earlier release accepted of the `stored`
     one may stay: it can still be scaled, stopped and mended."""
-    found = service_problems(spec)
-    known = service_problems(stored) if found and stored is not None else ()
+    found = invalid_service_fields(spec)
+    known = invalid_service_fields(stored) if found and stored is not None else ()
     _refuse(
         f"service {spec.name!r}" if spec.name else "service", (each for each in found if each not in known)
     )
@@ -106,19 +111,18 @@ def network(spec: NetworkSpec) -> None:
     # Docker takes blanks in them alone.
     _refuse(what, _named(spec.name.replace(" ", "-") if spec.name == spec.name.strip() else spec.name))
     if spec.driver.name not in ("overlay", "bridge", *lan_networks.MODES):
-        raise Invalid(
-            f"invalid {what}: driver: {spec.driver.name!r} is not known here: use overlay, bridge, macvlan or ipvlan"
-        )
-    _refuse(what, lan_networks.problems(spec))
+        text = f"{spec.driver.name!r} is not known here: use overlay, bridge, macvlan or ipvlan"
+        _refuse(what, [FieldProblem(("driver",), text)])
+    _refuse(what, lan_networks.invalid_fields(spec))
 
 
 def volume(spec: VolumeSpec) -> None:
     what = f"volume {spec.name!r}"
     _refuse(what, _named(spec.name))
     if spec.driver.name not in ("", "local"):
-        raise Invalid(f"invalid {what}: driver: {spec.driver.name!r} is not installed: use local")
+        _refuse(what, [FieldProblem(("driver",), f"{spec.driver.name!r} is not installed: use local")])
     if "size" in spec.driver.options:
-        raise Invalid(f"invalid {what}: {NO_SIZE}")
+        _refuse(what, [FieldProblem(("driver", "options", "size"), NO_SIZE, names_field=True)])
     _refuse(what, _kept(spec))
 
 
@@ -126,31 +130,44 @@ def _kept(spec: VolumeSpec) -> Problems:
     """What is said of copies and backups."""
     copied, backup = spec.copies > 1, spec.backup
     if copied and spec.per_node:
-        yield "copies: each node has its own (per_node): leave one of the two out"
+        yield FieldProblem(("copies",), "each node has its own (per_node): leave one of the two out")
     if (copied or backup) and (spec.driver.options.get("device") or spec.driver.options.get("type")):
-        yield "copies and backup: the content is not on the node: leave them out"
+        yield FieldProblem(
+            ("copies",), "copies and backup: the content is not on the node: leave them out", names_field=True
+        )
     if not copied and (spec.every or spec.failover is not None):
-        yield "every and failover: there is no copy on another node: say `copies: 2`"
+        yield FieldProblem(
+            ("every",),
+            "every and failover: there is no copy on another node: say `copies: 2`",
+            names_field=True,
+        )
     if not copied and not backup and (spec.before or spec.after):
-        yield "before and after: they run for copies and backups: say `copies: 2` or `backup`"
+        yield FieldProblem(
+            ("before",),
+            "before and after: they run for copies and backups: say `copies: 2` or `backup`",
+            names_field=True,
+        )
     if spec.every and spec.every < LEAST_COPY_EVERY:
-        yield f"every: must be {LEAST_COPY_EVERY:.0f}s or more"
+        yield FieldProblem(("every",), f"must be {LEAST_COPY_EVERY:.0f}s or more")
     if spec.failover is not None and spec.failover < LEAST_FAILOVER:
-        yield f"failover: must be {LEAST_FAILOVER:.0f}s or more: a node that is cut off has to notice"
+        yield FieldProblem(
+            ("failover",), f"must be {LEAST_FAILOVER:.0f}s or more: a node that is cut off has to notice"
+        )
     if backup is None:
         return
     if not _REPOSITORY.match(backup.to):
-        yield (
-            f"backup.to: {backup.to!r} is no place for backups: name an absolute path, sftp:user@host:/path or "
-            "s3:https://host/bucket"
+        yield FieldProblem(
+            ("backup", "to"),
+            f"{backup.to!r} is no place for backups: name an absolute path, sftp:user@host:/path or "
+            "s3:https://host/bucket",
         )
     if not backup.secret:
-        yield "backup.secret: name the secret with RESTIC_PASSWORD"
+        yield FieldProblem(("backup", "secret"), "name the secret with RESTIC_PASSWORD")
     if backup.every and backup.every < LEAST_BACKUP_EVERY:
-        yield f"backup.every: must be {LEAST_BACKUP_EVERY:.0f}s or more"
+        yield FieldProblem(("backup", "every"), f"must be {LEAST_BACKUP_EVERY:.0f}s or more")
     for span, count in backup.keep.items():
         if span not in KEEP or not count.isdecimal() or int(count) < 1:
-            yield f"backup.keep: {span}: {count}: say how many, for {', '.join(KEEP)}"
+            yield FieldProblem(("backup", "keep"), f"{span}: {count}: say how many, for {', '.join(KEEP)}")
 
 
 def secret(spec: SecretSpec) -> None:
@@ -165,7 +182,7 @@ def node(spec: NodeSpec) -> None:
     if spec.name:
         _refuse(f"node {spec.name!r}", _named(spec.name))
     if any(not key for key in spec.labels):
-        raise Invalid("invalid node: labels: a label needs a name")
+        _refuse("node", [FieldProblem(("labels",), "a label needs a name")])
 
 
 def cluster(spec: ClusterSpec) -> None:
@@ -174,25 +191,27 @@ def cluster(spec: ClusterSpec) -> None:
 
 def _cluster(spec: ClusterSpec) -> Problems:
     if not spec.heartbeat_period >= 0.1:  # so that NaN is refused too
-        yield "heartbeat_period: at least 100 ms"
+        yield FieldProblem(("heartbeat_period",), "at least 100 ms")
     if not spec.heartbeat_grace >= 2:
-        yield "heartbeat_grace: at least 2 periods, or busy nodes count as dead"
+        yield FieldProblem(("heartbeat_grace",), "at least 2 periods, or busy nodes count as dead")
     if not spec.node_cert_expiry >= 3600:
-        yield "node_cert_expiry: at least 1h"
+        yield FieldProblem(("node_cert_expiry",), "at least 1h")
     for name in ("snapshot_interval", "slow_follower_entries"):
         if not 1 <= getattr(spec.raft, name) <= _RAFT_MAX:
-            yield f"raft.{name}: must be from 1 to {_RAFT_MAX}"
+            yield FieldProblem(("raft", name), f"must be from 1 to {_RAFT_MAX}")
     if not 0 <= spec.raft.keep_old_snapshots <= _SNAPSHOTS_MAX:
-        yield f"raft.keep_old_snapshots: must be from 0 to {_SNAPSHOTS_MAX}"
+        yield FieldProblem(("raft", "keep_old_snapshots"), f"must be from 0 to {_SNAPSHOTS_MAX}")
     if not 1024 <= spec.data_path_port <= 49151:
-        yield "data_path_port: must be from 1024 to 49151"
+        yield FieldProblem(("data_path_port",), "must be from 1024 to 49151")
     for index, ca in enumerate(spec.external_cas):
         if ca.protocol != "cfssl" or not ca.url.startswith("https://"):
-            yield f"external_cas[{index}]: must be of protocol cfssl, with a URL that begins with https://"
+            yield FieldProblem(
+                ("external_cas", index), "must be of protocol cfssl, with a URL that begins with https://"
+            )
     if spec.ui_addr and not _is_address(spec.ui_addr):
-        yield f"ui_addr: {spec.ui_addr!r} is no address to listen on: write 0.0.0.0:8443"
+        yield FieldProblem(("ui_addr",), f"{spec.ui_addr!r} is no address to listen on: write 0.0.0.0:8443")
     if spec.default_log_driver is not None and (text := log_problem(spec.default_log_driver)):
-        yield f"default_log_driver: {text}"
+        yield FieldProblem(("default_log_driver",), text)
     yield from _pools(spec.default_address_pool)
 
 
@@ -209,17 +228,19 @@ def _is_address(text: str) -> bool:
 def _pools(pools: Sequence[str]) -> Problems:
     """Networks, none of them part of another: a subnet of both would be given away twice."""
     if not pools:
-        yield "default_address_pool: name at least one network, such as 10.0.0.0/8"
+        yield FieldProblem(("default_address_pool",), "name at least one network, such as 10.0.0.0/8")
     known: list[ipaddress.IPv4Network | ipaddress.IPv6Network] = []
     for pool in pools:
         try:
             network = ipaddress.ip_network(pool)
         except ValueError as error:
-            yield f"default_address_pool: {error}: write it as 10.20.0.0/16"
+            yield FieldProblem(("default_address_pool",), f"{error}: write it as 10.20.0.0/16")
             continue
         for other in known:
             if network.version == other.version and network.overlaps(other):
-                yield f"default_address_pool: {network} overlaps {other}: name each address once"
+                yield FieldProblem(
+                    ("default_address_pool",), f"{network} overlaps {other}: name each address once"
+                )
         known.append(network)
 
 
@@ -228,17 +249,20 @@ def _pools(pools: Sequence[str]) -> Problems:
 
 def _named(name: str, longest: int = _OBJECT_NAME_MAX) -> Problems:
     if not name:
-        yield "name: must be provided"
+        yield FieldProblem(("name",), "must be provided")
     elif len(name) > longest:
-        yield f"name: must be {longest} characters or fewer, is {len(name)}"
+        yield FieldProblem(("name",), f"must be {longest} characters or fewer, is {len(name)}")
     elif not _NAME.fullmatch(name):
-        yield f"name: {name!r} must start and end with a letter or digit and hold only those, '-', '_', '.'"
+        yield FieldProblem(
+            ("name",),
+            f"{name!r} must start and end with a letter or digit and hold only those, '-', '_', '.'",
+        )
 
 
 def _payload(spec: SecretSpec | ConfigSpec, limit: int, what: str) -> Problems:
     yield from _named(spec.name)
     if not 0 < len(spec.data) <= limit:
-        yield f"data: a {what} holds 1 to {limit} bytes, this one {len(spec.data)}"
+        yield FieldProblem(("data",), f"a {what} holds 1 to {limit} bytes, this one {len(spec.data)}")
 
 
 def _service(spec: ServiceSpec) -> Problems:
@@ -247,34 +271,36 @@ def _service(spec: ServiceSpec) -> Problems:
     else:
         yield from _named(spec.name, _SERVICE_NAME_MAX)
     yield from _task(spec.task)
-    yield from templating.problems(spec)
+    yield from templating.invalid_fields(spec)
     yield from _mode(spec)
     yield from _updates(spec)
     yield from _endpoint(spec)
     yield from _attachments(spec.task)
     if any(d.service == spec.name for d in spec.depends_on):
-        yield f"depends_on: {spec.name} cannot depend on itself"
+        yield FieldProblem(("depends_on",), f"{spec.name} cannot depend on itself")
 
 
 def _task(task: TaskSpec) -> Problems:
     container = task.container
     if not container.image:
-        yield "image: must be provided"
+        yield FieldProblem(("image",), "must be provided")
     elif not IMAGE.fullmatch(container.image):
-        yield f"image: {container.image!r} is not a valid reference (name[:tag][@digest], in lower case)"
+        yield FieldProblem(
+            ("image",), f"{container.image!r} is not a valid reference (name[:tag][@digest], in lower case)"
+        )
     if task.log_driver is not None and (text := log_problem(task.log_driver)):
-        yield f"log_driver: {text}"
+        yield FieldProblem(("log_driver",), text)
     yield from _container(container)
     yield from _resources(task.resources)
     yield from _restart(task)
     yield from _placement(task)
     yield from _mounts(container.mounts)
-    yield from _files("secrets", container.secrets)
-    yield from _files("configs", container.configs)
+    yield from _files(("secrets",), container.secrets)
+    yield from _files(("configs",), container.configs)
     if container.healthcheck is not None:
         yield from _healthcheck(container.healthcheck)
     if container.stop_grace_period is not None and container.stop_grace_period < 0:
-        yield "stop_grace_period: cannot be negative"
+        yield FieldProblem(("stop_grace_period",), "cannot be negative")
 
 
 def _container(container: ContainerSpec) -> Problems:
@@ -286,7 +312,7 @@ def _container(container: ContainerSpec) -> Problems:
         ("userns_mode", container.userns_mode, ("host",)),
     ):
         if value and value not in allowed and not (name != "userns_mode" and value.startswith(JOINING)):
-            yield f"{name}: {value!r} is none of {', '.join(allowed)}"
+            yield FieldProblem((name,), f"{value!r} is none of {', '.join(allowed)}")
     named: list[tuple[Callable[[str, str], object], str, str]] = []
     if container.stop_signal:
         named.append((signal_number, "stop_signal", container.stop_signal))
@@ -294,33 +320,44 @@ def _container(container: ContainerSpec) -> Problems:
     for read, where, name in named:
         try:
             read(name, where)
-        except Invalid as error:
-            yield str(error)
+        except InvalidFields as error:
+            yield from error.problems
     if container.storage_opt:
-        yield "storage_opt: the writable layer has no size limit"
+        yield FieldProblem(("storage_opt",), "the writable layer has no size limit")
     for limit in container.ulimits:
         if limit.name not in ULIMITS:
-            yield f"ulimits: there is none called {limit.name!r}: {', '.join(ULIMITS)}"
+            yield FieldProblem(("ulimits",), f"there is none called {limit.name!r}: {', '.join(ULIMITS)}")
         elif limit.hard >= 0 and not 0 <= limit.soft <= limit.hard:
-            yield f"ulimits: {limit.name}: the soft limit {limit.soft} is above the hard one {limit.hard}"
+            yield FieldProblem(
+                ("ulimits",), f"{limit.name}: the soft limit {limit.soft} is above the hard one {limit.hard}"
+            )
 
 
 def _resources(resources: ResourceRequirements) -> Problems:
-    for where, amount in (("limits", resources.limits), ("reservations", resources.reservations)):
+    for section, amount in (("limits", resources.limits), ("reservations", resources.reservations)):
         if amount.nano_cpus and amount.nano_cpus < MIN_NANO_CPUS:
-            yield f"resources.{where}.cpus: must be at least 0.001"
+            yield FieldProblem(("resources", section, "cpus"), "must be at least 0.001")
         if amount.memory and amount.memory < MIN_MEMORY:
-            yield f"resources.{where}.memory: must be at least 4 MiB, is {amount.memory} bytes"
+            yield FieldProblem(
+                ("resources", section, "memory"), f"must be at least 4 MiB, is {amount.memory} bytes"
+            )
     limits, reserved = resources.limits, resources.reservations
     if limits.memory and reserved.memory > limits.memory:
-        yield "resources.reservations.memory: more than the limit, so no task could ever use it"
+        yield FieldProblem(
+            ("resources", "reservations", "memory"), "more than the limit, so no task could ever use it"
+        )
     if limits.nano_cpus and reserved.nano_cpus > limits.nano_cpus:
-        yield "resources.reservations.cpus: more than the limit, so no task could ever use it"
+        yield FieldProblem(
+            ("resources", "reservations", "cpus"), "more than the limit, so no task could ever use it"
+        )
     if reserved.pids:
-        yield "resources.reservations.pids: only a limit can be set"
+        yield FieldProblem(("resources", "reservations", "pids"), "only a limit can be set")
     for generic in reserved.generic:
         if generic.value <= 0 and not generic.string_value:
-            yield f"resources.reservations.generic: {generic.kind}: ask for a whole number of 1 or more"
+            yield FieldProblem(
+                ("resources", "reservations", "generic"),
+                f"{generic.kind}: ask for a whole number of 1 or more",
+            )
 
 
 def _restart(task: TaskSpec) -> Problems:
@@ -331,18 +368,20 @@ def _restart(task: TaskSpec) -> Problems:
         ("max_attempts", restart.max_attempts),
     ):
         if value is not None and value < 0:
-            yield f"restart_policy.{name}: cannot be negative"
+            yield FieldProblem(("restart_policy", name), "cannot be negative")
 
 
 def _placement(task: TaskSpec) -> Problems:
     try:
         parse_all(task.placement.constraints, "placement")
-    except Invalid as error:
-        yield str(error)
+    except InvalidFields as error:
+        yield from error.problems
     if task.placement.max_replicas < 0:
-        yield "placement.max_replicas_per_node: cannot be negative"
+        yield FieldProblem(("placement", "max_replicas_per_node"), "cannot be negative")
     if task.placement.strategy not in ("", "spread", "binpack"):
-        yield f"placement.strategy: {task.placement.strategy!r} is neither spread nor binpack"
+        yield FieldProblem(
+            ("placement", "strategy"), f"{task.placement.strategy!r} is neither spread nor binpack"
+        )
 
 
 def _may_be(text: str, start: str) -> bool:
@@ -353,96 +392,110 @@ def _may_be(text: str, start: str) -> bool:
 def _mounts(mounts: Iterable[Mount]) -> Problems:
     targets: set[str] = set()
     for index, mount in enumerate(mounts):
-        where = f"mounts[{index}]"
+        where = ("mounts", index)
         if mount.type not in _ABSOLUTE_TARGETS:
-            yield f"{where}: mounts of type {mount.type} do not exist on Linux"
+            yield FieldProblem(where, f"mounts of type {mount.type} do not exist on Linux")
         if not _may_be(mount.target, "/"):
-            yield f"{where}.target: {mount.target!r} must be an absolute path"
+            yield FieldProblem((*where, "target"), f"{mount.target!r} must be an absolute path")
         elif posixpath.normpath(mount.target) in ("/", "//"):
-            yield f"{where}.target: nothing can be mounted over the container's root"
+            yield FieldProblem((*where, "target"), "nothing can be mounted over the container's root")
         if ".." in PurePosixPath(mount.target).parts:
-            yield f"{where}.target: {mount.target!r} must not contain '..'"
+            yield FieldProblem((*where, "target"), f"{mount.target!r} must not contain '..'")
         if mount.type == "bind" and not _may_be(mount.source, "/"):
-            yield f"{where}.source: a bind mount needs an absolute path, not {mount.source!r}"
+            yield FieldProblem(
+                (*where, "source"), f"a bind mount needs an absolute path, not {mount.source!r}"
+            )
         if mount.type == "tmpfs" and mount.source:
-            yield f"{where}.source: a tmpfs has no source"
+            yield FieldProblem((*where, "source"), "a tmpfs has no source")
         if mount.type == "volume" and mount.source and not _NAME.fullmatch(_TEMPLATE.sub("x", mount.source)):
-            yield f"{where}.source: {mount.source!r} is not a valid volume name"
+            yield FieldProblem((*where, "source"), f"{mount.source!r} is not a valid volume name")
         if mount.target in targets:
-            yield f"{where}.target: {mount.target} is used by another mount too"
+            yield FieldProblem((*where, "target"), f"{mount.target} is used by another mount too")
         targets.add(mount.target)
 
 
-def _files(where: str, files: Iterable[FileReference]) -> Problems:
+def _files(where: FieldPath, files: Iterable[FileReference]) -> Problems:
     targets: dict[str, str] = {}
     for index, file in enumerate(files):
         target = file.target or file.source_name
         if not file.source_id and not file.source_name:
-            yield f"{where}[{index}]: names no source"
+            yield FieldProblem((*where, index), "names no source")
         if ".." in PurePosixPath(target).parts:
-            yield f"{where}[{index}].target: {target!r} must not contain '..'"
+            yield FieldProblem((*where, index, "target"), f"{target!r} must not contain '..'")
         if target in targets:
-            yield f"{where}[{index}].target: {targets[target]} and {file.source_name} both go to {target}"
+            yield FieldProblem(
+                (*where, index, "target"), f"{targets[target]} and {file.source_name} both go to {target}"
+            )
         targets[target] = file.source_name
         for name, value in (("uid", file.uid), ("gid", file.gid)):
             if value and not value.isdigit():
-                yield f"{where}[{index}].{name}: {value!r} must be a number"
+                yield FieldProblem((*where, index, name), f"{value!r} must be a number")
         if file.mode & ~0o7777:
-            yield f"{where}[{index}].mode: {file.mode:o} has bits that are not permissions"
+            yield FieldProblem((*where, index, "mode"), f"{file.mode:o} has bits that are not permissions")
 
 
 def _healthcheck(check: Healthcheck) -> Problems:
     if check.test and check.test[0] not in ("NONE", "CMD", "CMD-SHELL"):
-        yield f"healthcheck.test: starts with NONE, CMD or CMD-SHELL, not {check.test[0]!r}"
+        yield FieldProblem(
+            ("healthcheck", "test"), f"starts with NONE, CMD or CMD-SHELL, not {check.test[0]!r}"
+        )
     for name in ("interval", "timeout", "start_period", "start_interval", "retries"):
         value = getattr(check, name)
         if value is not None and value < 0:
-            yield f"healthcheck.{name}: cannot be negative"
+            yield FieldProblem(("healthcheck", name), "cannot be negative")
         if value and name in ("interval", "timeout", "start_interval") and value < 0.001:
-            yield f"healthcheck.{name}: at least 1 ms"
+            yield FieldProblem(("healthcheck", name), "at least 1 ms")
 
 
 def _mode(spec: ServiceSpec) -> Problems:
     mode = spec.mode
     if not 0 <= mode.replicas <= MAX_REPLICAS:
-        yield f"mode.replicas: must be from 0 to {MAX_REPLICAS}, is {mode.replicas}"
+        yield FieldProblem(("mode", "replicas"), f"must be from 0 to {MAX_REPLICAS}, is {mode.replicas}")
     if mode.kind in JOB_KINDS:
         if spec.update is not None:
-            yield "update_config: jobs are not updated in steps, they run again"
+            yield FieldProblem(("update_config",), "jobs are not updated in steps, they run again")
         if spec.rollback is not None:
-            yield "rollback_config: jobs cannot be rolled back"
+            yield FieldProblem(("rollback_config",), "jobs cannot be rolled back")
         if spec.task.restart.condition == "any":
-            yield "restart_policy.condition: a job completes, so it cannot restart on `any`: use on-failure or none"
+            yield FieldProblem(
+                ("restart_policy", "condition"),
+                "a job completes, so it cannot restart on `any`: use on-failure or none",
+            )
         if mode.max_concurrent < 0 or mode.total_completions < 0:
-            yield "mode: max_concurrent and total_completions cannot be negative"
+            yield FieldProblem(("mode",), "max_concurrent and total_completions cannot be negative")
         yield from _schedule(spec.cron)
     elif spec.cron is not None:
-        yield "schedule: only jobs (replicated-job, global-job) run by a schedule"
+        yield FieldProblem(("schedule",), "only jobs (replicated-job, global-job) run by a schedule")
     if spec.volumes_per_slot:
         yield from _own_volumes(spec)
     elif spec.volumes_move_after is not None:
-        yield "volumes_move_after: only slots with volumes_per_slot wait for the node of their volumes"
+        yield FieldProblem(
+            ("volumes_move_after",), "only slots with volumes_per_slot wait for the node of their volumes"
+        )
     if spec.autoscale is not None:
         if mode.kind != "replicated":
-            yield "autoscale: only replicated services have a number of replicas to change"
+            yield FieldProblem(("autoscale",), "only replicated services have a number of replicas to change")
         yield from _autoscale(spec, spec.autoscale)
 
 
 def _autoscale(spec: ServiceSpec, scale: Autoscale) -> Problems:
     if not 0 <= scale.min <= scale.max:
-        yield "autoscale: min must be 0 or more and not above max"
+        yield FieldProblem(("autoscale",), "min must be 0 or more and not above max")
     resources = spec.task.resources
     for share, given, name in (
         (scale.cpu, resources.reservations.nano_cpus or resources.limits.nano_cpus, "cpus"),
         (scale.memory, resources.reservations.memory or resources.limits.memory, "memory"),
     ):
         if share and not given:
-            yield (
-                f"autoscale: a share of {name} needs to know of how much: give deploy.resources.reservations.{name} "
-                f"or limits.{name}"
+            yield FieldProblem(
+                ("autoscale",),
+                f"a share of {name} needs to know of how much: give deploy.resources.reservations.{name} "
+                f"or limits.{name}",
             )
     if scale.metric and scale.metric not in AUTOSCALE_METRICS:
-        yield f"autoscale.metric: {scale.metric!r} is none of {', '.join(AUTOSCALE_METRICS)}"
+        yield FieldProblem(
+            ("autoscale", "metric"), f"{scale.metric!r} is none of {', '.join(AUTOSCALE_METRICS)}"
+        )
 
 
 def _schedule(cron: CronSchedule | None) -> Problems:
@@ -452,76 +505,84 @@ def _schedule(cron: CronSchedule | None) -> Problems:
     try:
         parse_schedule(cron.schedule, cron.time_zone)
     except Invalid as error:
-        yield str(error)
+        yield FieldProblem(("schedule",), str(error), names_field=True)
     if cron.history < 0:
-        yield "schedule: history cannot be negative"
+        yield FieldProblem(("schedule",), "history cannot be negative")
 
 
 def _own_volumes(spec: ServiceSpec) -> Problems:
     sources = [m.source for m in spec.task.container.mounts if m.type == "volume" and m.source]
     if spec.mode.kind != "replicated":
-        yield "volumes_per_slot: only replicated services have slots: use mode replicated"
+        yield FieldProblem(("volumes_per_slot",), "only replicated services have slots: use mode replicated")
     if not sources:
-        yield "volumes_per_slot: the service mounts no named volume: name one, e.g. data:/var/lib/db"
+        yield FieldProblem(
+            ("volumes_per_slot",), "the service mounts no named volume: name one, e.g. data:/var/lib/db"
+        )
     for source in sources:
         if "{{" in source:
-            yield (
-                f"volumes_per_slot: volume {source!r} needs no template: write a plain name, and slot 2 gets "
-                "NAME.2"
+            yield FieldProblem(
+                ("volumes_per_slot",),
+                f"volume {source!r} needs no template: write a plain name, and slot 2 gets NAME.2",
             )
     if spec.volumes_move_after is not None and not spec.volumes_move_after >= 0:
-        yield "volumes_move_after: cannot be negative"
+        yield FieldProblem(("volumes_move_after",), "cannot be negative")
 
 
 def _updates(spec: ServiceSpec) -> Problems:
-    for where, update in (("update_config", spec.update), ("rollback_config", spec.rollback)):
+    for where, update in ((("update_config",), spec.update), (("rollback_config",), spec.rollback)):
         if update is None:
             continue
         if update.parallelism < 0:
-            yield f"{where}.parallelism: cannot be negative"
+            yield FieldProblem((*where, "parallelism"), "cannot be negative")
         if update.delay < 0 or (update.monitor is not None and update.monitor < 0):
-            yield f"{where}: delay and monitor cannot be negative"
+            yield FieldProblem(where, "delay and monitor cannot be negative")
         if not 0 <= update.max_failure_ratio <= 1:
-            yield f"{where}.max_failure_ratio: must be from 0 to 1"
+            yield FieldProblem((*where, "max_failure_ratio"), "must be from 0 to 1")
     if spec.rollback is not None and spec.rollback.failure_action == "rollback":
-        yield "rollback_config.failure_action: a failed rollback cannot roll back: use pause or continue"
+        yield FieldProblem(
+            ("rollback_config", "failure_action"), "a failed rollback cannot roll back: use pause or continue"
+        )
 
 
 def _endpoint(spec: ServiceSpec) -> Problems:
     ports = spec.endpoint.ports
     if spec.endpoint.mode == "dnsrr" and any(p.publish_mode == "ingress" for p in ports):
-        yield "ports: endpoint mode dnsrr has no VIP for ingress ports: publish with mode=host or use vip"
+        yield FieldProblem(
+            ("ports",), "endpoint mode dnsrr has no VIP for ingress ports: publish with mode=host or use vip"
+        )
     seen: set[tuple[int, str, str]] = set()
     for index, port in enumerate(ports):
-        yield from _port(f"ports[{index}]", port)
+        yield from _port(("ports", index), port)
         key = (port.published_port, port.protocol, port.host_ip)
         if port.published_port and key in seen:
-            yield f"ports[{index}]: {port.published_port}/{port.protocol} is published twice"
+            yield FieldProblem(("ports", index), f"{port.published_port}/{port.protocol} is published twice")
         seen.add(key)
 
 
-def _port(where: str, port: PortConfig) -> Problems:
+def _port(where: FieldPath, port: PortConfig) -> Problems:
     if not 1 <= port.target_port <= 65535:
-        yield f"{where}.target: must be from 1 to 65535, is {port.target_port}"
+        yield FieldProblem((*where, "target"), f"must be from 1 to 65535, is {port.target_port}")
     if not 0 <= port.published_port <= 65535:
-        yield f"{where}.published: must be from 0 to 65535, is {port.published_port}"
+        yield FieldProblem((*where, "published"), f"must be from 0 to 65535, is {port.published_port}")
     if port.host_ip and not is_ip(port.host_ip):
-        yield f"{where}.host_ip: {port.host_ip!r} is not an IP address"
+        yield FieldProblem((*where, "host_ip"), f"{port.host_ip!r} is not an IP address")
 
 
 def _attachments(task: TaskSpec) -> Problems:
     """Every node of a network is told of its members' addresses: one that cannot be read would hold them all up."""
     for index, each in enumerate(task.networks):
         if each.mac_address and not _MAC.fullmatch(each.mac_address.replace("-", ":")):
-            yield (
-                f"networks[{index}].mac_address: {each.mac_address!r} is not the address of one interface, such as "
-                "02:42:ac:11:00:02"
+            yield FieldProblem(
+                ("networks", index, "mac_address"),
+                f"{each.mac_address!r} is not the address of one interface, such as 02:42:ac:11:00:02",
             )
         for ip in each.link_local:
             if not is_ip(ip):
-                yield f"networks[{index}].link_local_ips: {ip!r} is not an IP address"
+                yield FieldProblem(("networks", index, "link_local_ips"), f"{ip!r} is not an IP address")
         if not re.fullmatch(r"[\w.@-]{0,15}", each.interface_name, re.ASCII):
-            yield f"networks[{index}].interface_name: at most 15 letters, digits, '.', '_' and '-'"
+            yield FieldProblem(
+                ("networks", index, "interface_name"), "at most 15 letters, digits, '.', '_' and '-'"
+            )
 
 
 def is_ip(text: str) -> bool:

@@ -82,7 +82,7 @@ class PlayedControl(Control):
         answer = self.played.answers.get(first.verb, NotFound(f"no {first.verb} here"))
         yield NodeReply(kind="progress", text=f"doing {first.verb}")
         if isinstance(answer, PyswarmError):
-            yield NodeReply(kind="error", text=str(answer), error_class=type(answer).__name__)
+            yield NodeReply.of_error(answer)
         else:
             yield NodeReply(kind="result", text=json.dumps(answer))
 

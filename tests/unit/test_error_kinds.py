@@ -1,0 +1,57 @@
+"""Errors carry their kind and field path as data, so that no caller has to read their text."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyswarm import errors
+from pyswarm.api import NodeReply
+from pyswarm.errors import AlreadyExists, InUse, InvalidFields, NoSuchFile
+from pyswarm.specs import ContainerSpec, IpamPool, Mount, NetworkSpec, Placement, ServiceSpec, TaskSpec
+from pyswarm.validation import validate
+from pyswarm.validation.address_pools import checked_pools
+
+
+@pytest.mark.parametrize(
+    ("error", "known_to_all", "received"),
+    [
+        (AlreadyExists("x"), errors.Conflict, AlreadyExists),
+        (InUse("x"), errors.Conflict, InUse),
+        (NoSuchFile("x"), errors.NotFound, NoSuchFile),
+        (errors.Locked("x"), errors.Locked, errors.Locked),
+        (errors.invalid_field(("a",), "x"), errors.Invalid, errors.Invalid),
+        (errors.Untrusted("x"), errors.Unavailable, errors.Unavailable),
+    ],
+)
+def test_older_releases_get_the_base_class_and_newer_ones_the_kind(error, known_to_all, received):
+    reply = NodeReply.of_error(error)
+    assert reply.error_class == known_to_all.__name__
+    assert type(errors.named(reply.error_class, reply.text, reply.error_kind)) is received
+
+
+def test_a_kind_from_a_later_release_falls_back_to_its_class():
+    assert type(errors.named("Conflict", "x", "NotInventedYet")) is errors.Conflict
+
+
+def test_service_problems_have_field_paths():
+    container = ContainerSpec(
+        image="web",
+        env=("A=1", "B={{.Nothing}}"),
+        stop_signal="NOPE",
+        mounts=(Mount(type="tmpfs", target="/a"), Mount(type="tmpfs", target="b")),
+    )
+    task = replace(TaskSpec(container=container), placement=Placement(constraints=("?",)))
+    assert {each.path for each in validate.invalid_service_fields(ServiceSpec(name="web", task=task))} == {
+        ("stop_signal",),
+        ("placement", "constraints", 0),
+        ("mounts", 1, "target"),
+        ("env", 1),
+    }
+
+
+def test_address_problems_have_field_paths():
+    with pytest.raises(InvalidFields, match=r"^network n: ipam\[0\]\.gateway: ") as caught:
+        checked_pools(NetworkSpec(name="n", ipam=(IpamPool(subnet="10.1.0.0/24", gateway="10.2.0.1"),)))
+    assert [each.path for each in caught.value.problems] == [("ipam", 0, "gateway")]
