@@ -2,15 +2,22 @@
 
 An attribute of a `Part` is the shape of its value: what may be written, and of which type the value is. What more there
 is to say stands around it: `given(TEXT, "tcp")`. `Part.shape` reads the file. A call of the class makes a value: a
-pydantic model (`compose.typed`), put off until somebody asks, since importing pydantic costs more than reading a file.
+pydantic model (`model`), put off until somebody asks, since importing pydantic costs more than reading a file.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, Self, TypeVar, cast
+from functools import cache
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Self, TypeVar, cast
 
+from compose import shapes
+from compose.forms import Octal
 from compose.shapes import Obj, Shape
+from compose.units import parse_duration
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
 
 T = TypeVar("T")
 P = TypeVar("P", bound="Part")
@@ -104,11 +111,97 @@ class Part:
         return found
 
     def __new__(cls, **values: Any) -> Self:
-        from compose.typed import model
-
         return cast("Self", model(cls)(**values))
 
     @property
     def extensions(self) -> dict[str, Any]:
-        """The `x-` keys; values have them (`compose.typed`)."""
+        """The `x-` keys; values have them (`_base`)."""
         raise NotImplementedError
+
+
+# ---------------------------------------------------------------------------------------------- pydantic models
+
+PLAIN: Mapping[type[Shape[Any]], type] = {
+    shapes.Text: str,
+    shapes.AnyScalarText: str,
+    shapes.Enum: str,
+    shapes.Bool: bool,
+    shapes.Int: int,
+    shapes.Float: float,
+    shapes.Size: int,
+    shapes.Microseconds: int,
+}
+
+
+@cache
+def model(part: type[Part]) -> type[BaseModel]:
+    """The pydantic model of a part."""
+    from pydantic import Field, create_model
+
+    fields: dict[str, Any] = {}
+    for name, each in part.attributes().items():
+        kind = _kind(each.shape)
+        known: dict[str, Any] = {"alias": each.key} if each.key else {}
+        fields[name] = (kind | None if each.optional else kind, Field(**known, **_default(each, kind)))
+    return create_model(part.__name__, __base__=_base(), __doc__=part.__doc__, **fields)
+
+
+@cache
+def _base() -> type[BaseModel]:
+    from pydantic import BaseModel, ConfigDict
+
+    class Value(BaseModel):
+        model_config = ConfigDict(extra="allow", frozen=True, protected_namespaces=())
+
+        @property
+        def extensions(self) -> dict[str, Any]:
+            """The `x-` keys."""
+            return dict(self.model_extra or {})
+
+    return Value
+
+
+def _default(attribute: Attribute, kind: Any) -> dict[str, Any]:
+    if attribute.default is not NATURAL:
+        return {"default": attribute.default}
+    return {} if attribute.required else {"default_factory": kind}
+
+
+def _kind(shape: Shape[Any]) -> Any:
+    """The type of a canonical value, as pydantic takes it. Called without arguments it gives the value's default."""
+    from pydantic import BeforeValidator
+
+    if type(shape) in PLAIN:
+        return PLAIN[type(shape)]
+    if isinstance(shape, shapes.ListOf):
+        return list[_kind(shape.inner)]
+    if isinstance(shape, shapes.MapOf):
+        inner = _kind(shape.inner)
+        nullable = isinstance(shape.inner, shapes.Obj) and shape.inner.nullable
+        return dict[str, inner | None if nullable else inner]
+    if isinstance(shape, shapes.MapOrList):
+        return dict[str, str] if shape.bare == "" else dict[str, str | None]
+    if isinstance(shape, shapes.Obj):
+        return dict[str, Any] if shape.part is None else model(shape.part)
+    if isinstance(shape, shapes.NumberOrObj):
+        return _kind(shape.number) | _kind(shape.inner)
+    if isinstance(shape, shapes.Duration):
+        return Annotated[float, BeforeValidator(_seconds)]
+    if isinstance(shape, Octal):
+        return Annotated[int, BeforeValidator(_octal)]
+    assert isinstance(shape, (shapes.Custom, shapes.ShortOrObj)) and shape.inner is not None, shape
+    return _kind(shape.inner)
+
+
+def _seconds(value: object) -> object:
+    """Written as Go prints durations; held in seconds."""
+    if isinstance(value, str):
+        span = parse_duration(value)
+        if span is None:
+            raise ValueError(f'"{value}" is not a duration')
+        return span / 1e9
+    return value
+
+
+def _octal(value: object) -> object:
+    return int(value, 8) if isinstance(value, str) else value

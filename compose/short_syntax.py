@@ -10,10 +10,11 @@ from compose.errors import Report
 from compose.shapes import in_quotes, shown, wrong_type, wrong_value
 from compose.tree import Node
 from compose.units import parse_integer
+from pyswarm.docker.ports import parse_port_range, split_port_mapping
 
 MAX_PORTS = 16_384
 PROTOCOLS = ("tcp", "udp", "sctp")
-_RANGE = re.compile(r"(\d{1,9})(?:-(\d{1,9}))?\Z")
+
 _DRIVE = re.compile(r"[A-Za-z]:/")
 _PROPAGATIONS = frozenset(("rprivate", "private", "rshared", "shared", "rslave", "slave"))
 _OPERATORS = frozenset(";&|<>")
@@ -28,11 +29,10 @@ class ShortSyntaxError(Exception):
 
 def port_range(text: str) -> tuple[int, int]:
     """First and last port of `80` or `80-89`. Raises ShortSyntaxError."""
-    match = _RANGE.match(text)
-    if match is None:
+    found = parse_port_range(text)
+    if found is None:
         raise ShortSyntaxError(f'"{shown(text)}" is not a port or a range of ports')
-    first = int(match.group(1))
-    last = int(match.group(2) or first)
+    first, last = found
     if first > 65535 or last > 65535:
         raise ShortSyntaxError(f'"{shown(text)}" is above 65535, the highest port')
     if last < first:
@@ -42,12 +42,10 @@ def port_range(text: str) -> tuple[int, int]:
 
 def parse_port(text: str) -> list[dict[str, str | int]]:
     """The ports that `[[ip:]published:]target[/protocol]` stands for. Raises ShortSyntaxError."""
-    rest, slash, protocol = text.partition("/")
-    protocol = protocol.lower() if slash else "tcp"
+    host_ip, published, target, protocol = split_port_mapping(text)
+    protocol = "tcp" if protocol is None else protocol.lower()
     if protocol not in PROTOCOLS:
         raise ShortSyntaxError(f'protocol "{shown(protocol)}" is not one of {", ".join(PROTOCOLS)}')
-    front, _, target = rest.rpartition(":")
-    host_ip, _, published = front.rpartition(":")
     if not target:
         raise ShortSyntaxError(f'"{shown(text)}" names no container port')
     first, last = port_range(target)

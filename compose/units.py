@@ -4,58 +4,15 @@ from __future__ import annotations
 
 import re
 
+from pyswarm.docker import units
 from pyswarm.docker.time_parsing import duration_text
 
-_DURATION_PART = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w)")
-_NANOSECONDS = {
-    "ns": 1,
-    "us": 1_000,
-    "µs": 1_000,
-    "μs": 1_000,
-    "ms": 1_000_000,
-    "s": 1_000_000_000,
-    "m": 60_000_000_000,
-    "h": 3_600_000_000_000,
-    "d": 86_400_000_000_000,
-    "w": 604_800_000_000_000,
-}
-_SIZE = re.compile(r"(\d+(?:\.\d+)?)\s*([kmgtp]?)(i?b)?", re.IGNORECASE)
-_LONGEST = 64
-"""Numbers of more characters are no amounts of anything; Python would refuse them in its own way."""
-_FACTORS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40, "p": 1 << 50}
+_COMPOSE_UNITS = {**units.TIME_UNITS, "d": 86_400 * 10**9, "w": 604_800 * 10**9}
 
 
 def parse_duration(text: str) -> int | None:
-    """Nanoseconds of `1h30m`, `1.5s`, `2d`; None when it is not a duration."""
-    if len(text) > _LONGEST:
-        return None
-    sign = 1
-    rest = text
-    if rest[:1] in ("+", "-"):
-        sign = -1 if rest[0] == "-" else 1
-        rest = rest[1:]
-    if rest == "0":
-        return 0
-    total = 0
-    at = 0
-    while at < len(rest):
-        part = _DURATION_PART.match(rest, at)
-        if part is None:
-            return None
-        total += _scaled(part.group(1), _NANOSECONDS[part.group(2)])
-        at = part.end()
-    if not rest or total >= 2**63:
-        return None
-    return sign * total
-
-
-def _scaled(number: str, unit: int) -> int:
-    whole, _, fraction = number.partition(".")
-    value = int(whole or "0") * unit
-    if fraction:
-        fraction = fraction[:18]
-        value += int(fraction) * unit // 10 ** len(fraction)
-    return value
+    """Return the nanoseconds of a Go duration, which may also use days and weeks (`2d`); None if it is invalid."""
+    return units.parse_duration(text, _COMPOSE_UNITS)
 
 
 def format_duration(nanoseconds: int) -> str:
@@ -64,17 +21,10 @@ def format_duration(nanoseconds: int) -> str:
 
 
 def parse_size(text: str) -> int | None:
-    """Bytes of `64m`, `1.5gb`, `1024`, `-1`; powers of 1024; None when it is not a size."""
-    if len(text) > _LONGEST:
-        return None
-    if re.fullmatch(r"-\d+", text):
-        return int(text)
-    match = _SIZE.fullmatch(text.strip())
-    if match is None:
-        return None
-    number, unit, _ = match.groups()
-    factor = _FACTORS[unit.lower()]
-    return int(number) * factor if "." not in number else int(float(number) * factor)
+    """Return the bytes of a size such as `64m`, or a negative number such as `-1` (no limit); None if it is invalid."""
+    if text.startswith("-"):
+        return parse_integer(text)
+    return None if text.strip().lower().endswith("i") else units.parse_size(text)  # Compose rejects `1Gi`
 
 
 def parse_integer(text: str) -> int | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import importlib
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from importlib.machinery import ModuleSpec
 from types import CodeType, ModuleType
 from typing import Any
@@ -101,6 +101,21 @@ MOVED: Mapping[str, str] = {
     "pyswarm.wire": "pyswarm.transport.wire",
 }
 """Old name -> new name, of a module or of a package with all that is in it."""
+
+
+MOVED_NAMES: Mapping[tuple[str, str], str] = {("pyswarm.objects", "up_to_date"): "pyswarm.status.up_to_date"}
+"""(old module, name) -> new module, for a name whose old module cannot import the new one without a cycle."""
+
+
+def moved_names(module: str) -> Callable[[str], Any]:
+    """Return a `__getattr__` for `module` that finds its entries in MOVED_NAMES."""
+
+    def find(name: str) -> Any:
+        if (module, name) not in MOVED_NAMES:
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        return getattr(importlib.import_module(MOVED_NAMES[module, name]), name)
+
+    return find
 
 
 def today(name: str) -> str:

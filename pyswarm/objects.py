@@ -11,8 +11,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import field
 from enum import IntEnum
 from functools import cache
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
+from pyswarm.moved import moved_names
 from pyswarm.specs import (
     ClusterSpec,
     ConfigSpec,
@@ -438,11 +439,8 @@ class Task(Message):
         return f"{self.service_name}.{self.slot or self.node_id}.{self.id}"
 
 
-def up_to_date(service: Service, task: Task) -> bool:
-    """`pyswarm.status.up_to_date.up_to_date`, where programs of earlier releases look for it."""
-    from pyswarm.status import up_to_date as answers
-
-    return answers.up_to_date(service, task)
+if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
+    __getattr__ = moved_names(__name__)
 
 
 # ---------------------------------------------------------------------------------------------- the rest

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import sys
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import click
@@ -16,9 +16,10 @@ from cli.compose.session import ComposeCommand, Scope, coloured, in_project
 from cli.compose.state import colour, containers, is_one_off, short_name, slots
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.clock import rfc3339_nanos
-from pyswarm.errors import NotFound, Unavailable
+from pyswarm.errors import NotFound
 from pyswarm.logs.position import Position
 from pyswarm.objects import Service
+from pyswarm.remote.resuming import log_lines
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -83,11 +84,11 @@ class Following:
         """Write its lines until this is cancelled."""
         position = Position(self._request)
         while True:
-            with suppress(Unavailable):
-                async for message in self._client.logs(position.rest()):
-                    self._lines += 1
-                    if position.is_new(message):
-                        self._write(message)
+            async for message in log_lines(
+                self._client, self._request, position=position, retry_for=math.inf
+            ):
+                self._lines += 1
+                self._write(message)
             await asyncio.sleep(QUIET)
 
     async def drain(self, most: float = 3.0) -> None:

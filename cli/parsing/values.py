@@ -7,12 +7,13 @@ word that could not be read.
 from __future__ import annotations
 
 import csv
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Literal, cast
 
+from pyswarm.docker.ports import parse_port_range, split_port_mapping
+from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.images.references import tagged as tagged
 from pyswarm.specs import (
@@ -27,16 +28,13 @@ from pyswarm.specs import (
     Ulimit,
 )
 
-_SIZE = re.compile(r"^(\d+(?:\.\d+)?|\.\d+)\s*([kmgtp]?)i?b?$", re.IGNORECASE)
-
 
 def size(text: str) -> int:
     """Bytes from `512m`, `1.5g`, `100`: units are powers of 1,024, as `docker run --memory` takes them."""
-    match = _SIZE.match(text.strip())
-    if not match:
+    count = parse_size(text)
+    if count is None:
         raise Invalid(f"invalid size {text!r}: write a number with b, k, m, g or t, such as 512m")
-    power = " kmgtp".index(match.group(2).lower() or " ")
-    return int(float(match.group(1)) * 1024**power)
+    return count
 
 
 def cpus(text: str) -> int:
@@ -302,26 +300,18 @@ def _protocol(value: str, text: str) -> Literal["tcp", "udp", "sctp"]:
 
 
 def _short_ports(text: str) -> tuple[PortConfig, ...]:
-    body, _, protocol = text.partition("/")
-    address, rest = "", body
-    if body.startswith("["):
-        address, _, rest = body[1:].partition("]:")
-    elif body.count(":") > 1:
-        address, _, rest = body.partition(":")
-    outer, separator, inner = rest.rpartition(":")
-    shared: dict[str, Any] = {"protocol": _protocol(protocol or "tcp", text), "host_ip": address}
-    published = _port_range(outer, text) if separator and outer else []
-    return _paired(published, _port_range(inner, text), text, shared)
+    mapping = split_port_mapping(text)
+    address = mapping.address.removeprefix("[").removesuffix("]")
+    shared: dict[str, Any] = {"protocol": _protocol(mapping.protocol or "tcp", text), "host_ip": address}
+    published = _port_range(mapping.published, text) if mapping.published else []
+    return _paired(published, _port_range(mapping.target, text), text, shared)
 
 
 def _port_range(value: str, text: str) -> list[int]:
-    low, separator, high = value.partition("-")
-    try:
-        first, last = int(low), int(high) if separator else int(low)
-    except ValueError:
-        raise Invalid(
-            f"invalid port {value!r} in {text!r}: write a number or a range such as 80-82"
-        ) from None
+    found = parse_port_range(value.strip())
+    if found is None:
+        raise Invalid(f"invalid port {value!r} in {text!r}: write a number or a range such as 80-82")
+    first, last = found
     if not (0 < first <= last <= 65535):
         raise Invalid(f"invalid port {value!r} in {text!r}: ports are 1 to 65535")
     return list(range(first, last + 1))

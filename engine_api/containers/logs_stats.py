@@ -12,7 +12,6 @@ from weakref import WeakKeyDictionary
 
 from aiohttp import web
 
-from engine_api import resumable_streams
 from engine_api.containers import view
 from engine_api.containers.followers import following
 from engine_api.containers.view import Container
@@ -30,7 +29,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.images.references import parse, tagged
 from pyswarm.logs.position import Position
 from pyswarm.objects import ContainerStats, Node, Service, Task
-from pyswarm.remote import node_client
+from pyswarm.remote import node_client, resuming
 from pyswarm.status.container_state import LIVE
 from pyswarm.status.tasks import last_made
 
@@ -163,7 +162,7 @@ async def followed(client: Client, container: Container, request: LogsRequest) -
 
 async def _pieces(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
     """The same before lines are put together, so that none that has begun is lost when the container ends."""
-    read = partial(resumable_streams.lines, client, whole=False, position=Position(request))
+    read = partial(resuming.log_lines, client, whole=False, position=Position(request))
     parts = (
         [_until_its_end(client, container, read(replace(request, follow=True)))] if container.running else []
     )

@@ -15,10 +15,10 @@ from engine_api.events.local_events import KEY
 from engine_api.events.object_cache import Memory
 from engine_api.events.to_json import Message, checked, passes
 from engine_api.http.request import Call, Route, begun, caller
-from engine_api.resumable_streams import RetryWindow
 from pyswarm.client import ending
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
+from pyswarm.remote.resuming import RetryWindow
 
 PAST = 0.5
 """Seconds that the cluster's past has to come, so that it is told in order with this process's."""
@@ -73,7 +73,7 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
     """What the managers' objects tell, whoever leads. The first message is an empty one: from then on nothing is
     missed."""
     since, until = call.moment("since"), call.moment("until")
-    memory, trouble = Memory(), RetryWindow()
+    memory, retries = Memory(), RetryWindow()
     if since:
         await memory.recall(call.client)
         memory.begun = True
@@ -88,7 +88,7 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
                 ending(source, until, call.backend.clock.now, past=bool(since), marked=True)
             ) as changes:
                 async for event in changes:
-                    trouble.over()
+                    retries.reset()
                     if event.action == "synced" and not memory.begun:
                         memory.begun = True
                         yield {}
@@ -101,7 +101,7 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
             return
         except Unavailable as error:
             memory.cut_off()
-            await trouble.wait(error)
+            await retries.wait(error)
 
 
 ROUTES = (Route("GET", "/events", events),)

@@ -8,13 +8,13 @@ from urllib.parse import quote_plus
 
 from aiohttp import web
 
-from engine_api import resumable_streams
 from engine_api.http.frames import HEAD, OUTPUTS, framed, media_type
 from engine_api.http.request import Call, begun
 from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.client import LONGEST_LINE
 from pyswarm.clock import rfc3339_nanos
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.remote import resuming
 from pyswarm.specs import TaskSpec
 
 INCOMPLETE = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: "
@@ -87,7 +87,7 @@ async def _shown(
             yield lines.of(message)
         yield lines.rest()
         return
-    async with aclosing(resumable_streams.lines(call.client, wanted)) as messages:
+    async with aclosing(resuming.log_lines(call.client, wanted)) as messages:
         async for message in messages:
             if message.warning:
                 warnings.append(message.warning)

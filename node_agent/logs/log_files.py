@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -23,6 +22,7 @@ from typing import Literal, cast
 from node_agent.interfaces import LogLine, Paths, Wanted
 from node_agent.logs import inotify
 from pyswarm.clock import Clock, SystemClock
+from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.logs.batches import Moments, texts
 from pyswarm.specs import Driver
@@ -60,16 +60,13 @@ def limits(driver: Driver | None) -> Limits:
     )
 
 
-_SIZE = re.compile(r"(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?", re.IGNORECASE)
-
-
 def _size(text: str) -> int:
     if text.strip() == "-1":
         return 0
-    found = _SIZE.fullmatch(text.strip())
+    found = parse_size(text)
     if found is None:
         raise Invalid(f"logging.options.max-size: {text!r} is no size: write it as 500k, 10m or 1g")
-    return int(float(found[1]) * 1024 ** " kmgt".index(found[2].lower() or " "))
+    return found
 
 
 # ---------------------------------------------------------------------------------------------- lines

@@ -5,16 +5,26 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from node_agent.interfaces import ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
+from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
 from node_agent.tables import Tables, update
 from node_agent.task.records import Records
 from pyswarm.clock import Clock
-from pyswarm.objects import Assignments, Config, Node, Secret, TaskStatusUpdate, Volume
+from pyswarm.objects import Assignments, Config, Node, Secret, Task, TaskStatus, TaskStatusUpdate, Volume
 
-if TYPE_CHECKING:
-    from node_agent.task.supervisor import Supervisor
+
+class RunningTask(Protocol):
+    """A task on this node whose namespaces another task can join."""
+
+    @property
+    def task(self) -> Task: ...
+    @property
+    def status(self) -> TaskStatus: ...
+    @property
+    def image(self) -> ImageConfig | None: ...
+    @property
+    def gone(self) -> asyncio.Event: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +53,7 @@ class WorkerOptions:
 class Dependencies:
     """What the managers told the node for all of its tasks; the worker keeps it up to date."""
 
-    owner: Callable[[str], Supervisor]
+    owner: Callable[[str], RunningTask]
     """Of the running task here that `service:NAME` or `container:ID` means, in a mode that shares its namespaces.
     Raises Invalid."""
     secrets: dict[str, Secret] = field(default_factory=dict[str, Secret])

@@ -5,19 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from node_agent.interfaces import BindMount, ImageConfig, Launch, shared_memory
 from node_agent.task import links
-from node_agent.task.context import NodeContext
+from node_agent.task.context import NodeContext, RunningTask
 from pyswarm.concurrency import both
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
 from pyswarm.specs import ContainerSpec, GenericResource
 from pyswarm.validation.templating import expand_container
-
-if TYPE_CHECKING:
-    from node_agent.task.supervisor import Supervisor
 
 JOINING = ("service:", "container:")
 """How a mode begins that shares another container's namespace."""
@@ -29,7 +26,7 @@ class Preparation:
     def __init__(self, context: NodeContext) -> None:
         self._context = context
         self._dependencies = context.dependencies
-        self.lender: Supervisor | None = None
+        self.lender: RunningTask | None = None
         """Of the task whose network this one shares."""
 
     def asked(self, task: Task) -> tuple[Task, Sequence[str]]:

@@ -5,21 +5,16 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime
 
+from pyswarm.docker.units import parse_duration
 from pyswarm.errors import Invalid
-
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_DURATION = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)")
 
 
 def duration(text: str) -> float:
-    """Go's durations in seconds: `1h30m`, `1.5s`, `250ms`; `0` needs no unit."""
-    sign, rest = (-1.0, text[1:]) if text.startswith("-") else (1.0, text.removeprefix("+"))
-    if rest == "0":
-        return 0.0
-    found = list(_DURATION.finditer(rest))
-    if not found or "".join(match.group() for match in found) != rest:
+    """Return the seconds of a Go duration such as `1h30m`, `250ms` or `0`. Raises Invalid."""
+    nanos = parse_duration(text)
+    if nanos is None:
         raise Invalid(f"invalid duration {text!r}: write a number with a unit, such as 10s, 500ms or 1h30m")
-    return sign * sum(float(match.group(1)) * _UNITS[match.group(2)] for match in found)
+    return nanos / 1e9
 
 
 def duration_text(nanos: int) -> str:

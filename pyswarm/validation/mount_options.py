@@ -7,6 +7,7 @@ import posixpath
 import re
 from dataclasses import replace
 
+from pyswarm.docker.units import parse_size
 from pyswarm.errors import Invalid
 from pyswarm.specs import Mount
 
@@ -25,7 +26,6 @@ _VALUES = {
     "mpol": r"[a-z0-9=:,-]+",
 }
 """What tmpfs(5) takes, and Docker lets through, with the form of each value."""
-_FACTORS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
 _SECRET = re.compile(r"\b((?:password|pass)2?)=(?:[^,]|,,)*")
 """CIFS doubles a comma that is part of a password."""
 _USERINFO = re.compile(r"//([^/@:%]*)[:%][^/@]*@")
@@ -53,15 +53,9 @@ def _with_option(mount: Mount, option: str) -> Mount:
         raise Invalid(f"{option!r} is no option of a tmpfs: there are {known} and flags such as exec and ro")
     if key == "mode":
         return replace(mount, tmpfs_mode=int(value, 8))
-    if key == "size" and not value.endswith("%"):
-        return replace(mount, tmpfs_size=_bytes(value))
+    if key == "size" and (size := parse_size(value)) is not None:  # a percentage is left to the kernel
+        return replace(mount, tmpfs_size=size)
     return replace(mount, tmpfs_options=(*mount.tmpfs_options, option))
-
-
-def _bytes(text: str) -> int:
-    amount = text.lower().removesuffix("b")
-    number = amount.rstrip("kmgt")
-    return int(float(number) * _FACTORS[amount[len(number) :]])
 
 
 def without_passwords(text: str) -> str:

@@ -14,6 +14,7 @@ from pyswarm.api import EventMessage, LogMessage, LogsRequest, ObjectBox
 from pyswarm.client import Client
 from pyswarm.errors import Unavailable
 from pyswarm.objects import Service
+from pyswarm.remote import resuming
 from pyswarm.specs import ServiceSpec
 
 
@@ -50,7 +51,7 @@ SYNCED = EventMessage(action="synced")
 
 @pytest.fixture(autouse=True)
 def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(resumable_streams, "PAUSE", 0.0)
+    monkeypatch.setattr(resuming, "PAUSE", 0.0)
 
 
 async def test_changes_that_nobody_could_tell_are_told_by_the_next_leader() -> None:
@@ -83,14 +84,11 @@ async def test_followed_logs_go_on_with_each_line_once() -> None:
     ]
     leaders = Leaders([before, after])
     wanted = LogsRequest(follow=True, tail=5)
-    told = [each.data async for each in resumable_streams.lines(cast("Client", leaders), wanted)]
+    told = [each.data async for each in resuming.log_lines(cast("Client", leaders), wanted)]
     assert told == [b"a", b"b", b"x", b"c", b"y"]
     assert leaders.asked[1] == replace(wanted, tail=-1, since=pytest.approx(4.999999, abs=1e-8))
     with pytest.raises(Unavailable):
-        [
-            each
-            async for each in resumable_streams.lines(cast("Client", Leaders([before, after])), LogsRequest())
-        ]
+        [each async for each in resuming.log_lines(cast("Client", Leaders([before, after])), LogsRequest())]
 
 
 def test_events_of_the_time_without_a_leader_are_told() -> None:
