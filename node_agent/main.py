@@ -76,6 +76,7 @@ ROTATE_PERIOD = 1.0
 IDLE_PERIOD = 5.0
 """The same for a node without any."""
 COLLECT_PERIOD = 300.0
+TRASH_PERIOD = 5.0
 WIREGUARD_PERIOD = 60.0
 DEVICES_PERIOD = 60.0
 HEALTH_PERIOD = 10.0
@@ -354,6 +355,7 @@ class Agent:
                     self._follow_managers,
                     self._follow_address,
                     self._collect_images,
+                    self._sweep_trash,
                     lambda: self._renew_wireguard_key(session),
                     lambda: self._follow_devices(session),
                     lambda: self._follow_health(session),
@@ -373,6 +375,16 @@ class Agent:
             await self._storage.copies.close()
             await self._network.stop(remove=False)
             self._runtime.close()
+
+    async def _sweep_trash(self) -> None:
+        """Keep the trash within its limits. This runs more often than image collection, so the trash goes first."""
+        while True:
+            await asyncio.sleep(in_step(TRASH_PERIOD))
+            if not self._storage.trash.empty:
+                try:
+                    await asyncio.to_thread(self._storage.trash.sweep)
+                except OSError as error:
+                    log.warning("cannot clean up the volume trash: %s", error)
 
     async def _collect_images(self) -> None:
         """Make room on a disk that fills up."""

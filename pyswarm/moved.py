@@ -103,7 +103,13 @@ MOVED: Mapping[str, str] = {
 """Old name -> new name, of a module or of a package with all that is in it."""
 
 
-MOVED_NAMES: Mapping[tuple[str, str], str] = {("pyswarm.objects", "up_to_date"): "pyswarm.status.up_to_date"}
+MOVED_NAMES: Mapping[tuple[str, str], str] = {
+    **{
+        ("pyswarm.remote.volumes", name): "pyswarm.remote.volume_deletion"
+        for name in ("mounted", "prune", "refuse_away", "remove_copies", "remove_volume")
+    },
+    ("pyswarm.objects", "up_to_date"): "pyswarm.status.up_to_date",
+}
 """(old module, name) -> new module, for a name whose old module cannot import the new one without a cycle."""
 
 

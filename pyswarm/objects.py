@@ -375,6 +375,8 @@ class TaskStatus(Message):
     """Of the image that its container is made from, whatever the image's name means by now."""
     reason: Reason | None = None
     """Why the task failed or cannot be placed; `err` is its text."""
+    image_volumes: tuple[str, ...] = ()
+    """Paths that the image declares as `VOLUME`. Each one that no mount covers is an anonymous volume."""
 
 
 @cache

@@ -6,7 +6,8 @@ from aiohttp import web
 
 from pyswarm.errors import Invalid
 from pyswarm.objects import Volume
-from pyswarm.remote.volumes import Copy, all_copies, remove_volume
+from pyswarm.remote.volume_deletion import remove_volume
+from pyswarm.remote.volumes import Copy, all_copies
 from web.request import Call, Route, answer
 
 

@@ -18,7 +18,7 @@ from pyswarm.api.node_commands import DiskUse, ListImages, Sizes
 from pyswarm.docker import human
 from pyswarm.errors import Invalid
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import prune as prune_volumes
+from pyswarm.remote.volume_deletion import carry_out, plan_prune
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -143,7 +143,10 @@ async def prune(
             'the "until" filter is not supported with --volumes: nobody knows when a volume was last used'
         )
     what = ["all networks not used by at least one container"]
-    what += ["all anonymous volumes not used by at least one container"] if volumes else []
+    plan = await plan_prune(client, chosen, named=False) if volumes else None
+    if plan is not None:
+        listed = "".join(f"\n      {line}" for line in plan.lines())
+        what.append(f"all anonymous volumes not used by at least one container{listed}")
     what += [UNUSED if everything else DANGLING]
     if not pruning.confirmed(":\n" + "".join(f"  - {each}\n" for each in what), force):
         return
@@ -154,8 +157,8 @@ async def prune(
         ("Images", await node_client.ask(client, asked, node=each.id))
         for each in await node_client.ready(client)
     ]
-    if volumes:
-        answers.append(("Volumes", await prune_volumes(client, chosen, named=False, trying=failures.kept)))
+    if plan is not None:
+        answers.append(("Volumes", await carry_out(client, plan, failures.kept)))
     for kind, answer in answers:
         pruning.tell(kind, answer["deleted"])
     reclaimed = sum(answer["reclaimed"] for _, answer in answers)

@@ -20,7 +20,7 @@ from cli.app import (
 )
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
-from cli.lazy import LazyGroup, refused_option
+from cli.lazy import Entry, LazyGroup, refused_option
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
@@ -30,8 +30,8 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Volume
-from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of, remove_volume
-from pyswarm.remote.volumes import prune as prune_volumes
+from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
+from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
 from pyswarm.specs import Driver, VolumeSpec
 
 if TYPE_CHECKING:
@@ -60,7 +60,14 @@ OF_COPIES = ("Node", "Size", "LastWriter")
 LAYOUT_OF_COPIES = LAYOUT.showing(*LAYOUT.columns, *OF_COPIES)
 
 
-@click.group(cls=LazyGroup)
+@click.group(
+    cls=LazyGroup,
+    entries={
+        "trash": Entry(
+            "cli.commands.volume_trash:trash", "List the trash of all nodes, or restore a volume from it"
+        )
+    },
+)
 def volume() -> None:
     """Manage volumes."""
 
@@ -314,10 +321,12 @@ async def prune(client: Client, everything: bool, filters: tuple[str, ...], forc
         [each for each in filters if not each.startswith("all=")], current_app().now(), until=False
     )
     kind = "all" if everything else "anonymous"
-    if not pruning.confirmed(f"{kind} local volumes not used by at least one container.", force):
+    plan = await plan_prune(client, chosen, named=everything)
+    listed = "".join(f"\n  {line}" for line in plan.lines())
+    if not pruning.confirmed(f"{kind} local volumes not used by at least one container.{listed}", force):
         return
     failures = inspection.Failures()
-    done = await prune_volumes(client, chosen, named=everything, trying=failures.kept)
+    done = await carry_out(client, plan, failures.kept)
     pruning.tell("Volumes", done["deleted"])
     click.echo(f"Total reclaimed space: {human.decimal_size(done['reclaimed'])}")
     failures.finish()

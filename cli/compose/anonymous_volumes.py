@@ -9,17 +9,16 @@ from __future__ import annotations
 import asyncio
 import posixpath
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Literal
 
 from cli.compose.session import Scope
-from pyswarm.api.node_commands import InspectImage, RemoveVolume
+from pyswarm.api.node_commands import InspectImage
 from pyswarm.clock import RandomIds
 from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.errors import PyswarmError
 from pyswarm.objects import Service, Task
 from pyswarm.remote import node_client
+from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import Mount, ServiceSpec, with_container
 
 if TYPE_CHECKING:
@@ -86,9 +85,11 @@ async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task
     slots = {(each.service_id, each.slot) for each in tasks}
     slots |= {(each.id, slot) for each in services for slot in range(1, each.spec.mode.replicas + 1)}
     by_id = {each.id: each.spec.task.container.mounts for each in services}
-    for id, slot in sorted(slots):
-        for mount in by_id.get(id, ()):
-            if ANONYMOUS in mount.volume_labels:
-                with suppress(PyswarmError):
-                    asked = RemoveVolume(name=mount.source.replace(_SLOT, str(slot)))
-                    await node_client.ask(scope.client, asked, node=await scope.node())
+    names = {
+        mount.source.replace(_SLOT, str(slot))
+        for id, slot in slots
+        for mount in by_id.get(id, ())
+        if ANONYMOUS in mount.volume_labels
+    }
+    if names:
+        await remove_anonymous(scope.client, names, await scope.node())

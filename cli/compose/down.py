@@ -18,11 +18,11 @@ from cli.compose.state import containers, is_one_off, short_name
 from cli.compose.wait import signal_tasks
 from cli.parsing import values
 from pyswarm.api.node_commands import Pause, RemoveImages
-from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict, NotFound, PyswarmError
-from pyswarm.objects import SLOT_OF_LABEL, Kind, TaskState, Volume
+from pyswarm.objects import Kind, TaskState
 from pyswarm.remote import node_client
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.data_loss import kept_by_down
 
 
 @click.command(cls=ComposeCommand)
@@ -104,35 +104,25 @@ def _mounted_as_external(scope: Scope) -> set[str]:
     return {each.source for each in mounts if each.volume_labels.get(STACK_LABEL) != scope.name}
 
 
-def _reason_to_keep(scope: Scope, volume: Volume, external: set[str]) -> str:
-    """Return why `down -v` keeps a volume that has the project's label, or "" if it deletes the volume."""
-    labels = volume.spec.labels
-    names = {volume.spec.name, labels.get(SLOT_OF_LABEL, volume.spec.name)}
-    if KEPT_OF in labels:
-        return f"it holds earlier data of {labels[KEPT_OF]}"
-    if scope.project is None:
-        return "it is external" if names & external else ""
-    declared = {key: each for key, each in scope.project.volumes.items() if each.name in names}
-    if any(each.external for each in declared.values()):
-        return "it is external"
-    mounts = (mount for each in scope.project.services.values() for mount in each.volumes)
-    return "" if any(each.source in declared for each in mounts) else "no service in the file uses it"
-
-
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
-    from pyswarm.remote.volumes import remove_volume
+    """Delete the project's own volumes. `external` counts only without a file; a file says which ones are."""
+    from pyswarm.remote.volume_deletion import remove_volume
 
+    declared: set[str] | None = None
+    if (project := scope.project) is not None:
+        used = {mount.source for each in project.services.values() for mount in each.volumes}
+        declared = {each.name for key, each in project.volumes.items() if key in used}
+        external = {each.name for each in project.volumes.values() if each.external}
     for each in await scope.client.volumes():
         if each.spec.labels.get(STACK_LABEL) != scope.name:
             continue
-        if reason := _reason_to_keep(scope, each, external):
+        if reason := kept_by_down(each, declared, external):
             say("Volume", each.spec.name, f"Kept: {reason}")
             continue
-        if settings().dry_run:
-            say("Volume", each.spec.name, "Removing")
-            continue
-        await remove_volume(scope.client, each)
-        say("Volume", each.spec.name, "Removed")
+        say("Volume", each.spec.name, "Removing")
+        if not settings().dry_run:
+            await remove_volume(scope.client, each)
+            say("Volume", each.spec.name, "Removed")
 
 
 async def _remove_images(scope: Scope, images: set[str], which: str) -> None:

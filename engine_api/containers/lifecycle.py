@@ -30,7 +30,6 @@ from pyswarm.api.node_commands import (
     Kill,
     Pause,
     PruneContainers,
-    RemoveVolume,
     Restart,
     Sizes,
     StopLike,
@@ -43,7 +42,7 @@ from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Service, TaskStatus
 from pyswarm.remote import node_client
-from pyswarm.remote.volumes import mounted
+from pyswarm.remote.volume_deletion import remove_anonymous
 from pyswarm.specs import ServiceSpec
 from pyswarm.status.container_state import LIVE, began
 
@@ -331,9 +330,7 @@ async def discard(client: Client, container: Container, service: Service, *, vol
             await client.remove("config", config.id)
     own = {each.source for each in service.spec.task.container.mounts if ANONYMOUS in each.volume_labels}
     if volumes and own:
-        for name in sorted(own - await mounted(client)):
-            with suppress(PyswarmError):
-                await node_client.ask(client, RemoveVolume(name=name), node=container.node)
+        await remove_anonymous(client, own, container.node)
 
 
 async def prune(call: Call) -> web.Response:

@@ -21,7 +21,7 @@ from pyswarm.docker.names import part_of
 from pyswarm.docker.pruning import chosen
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import Volume
-from pyswarm.remote import node_client, volumes
+from pyswarm.remote import node_client, volume_deletion
 
 Row = Mapping[str, Any]
 
@@ -52,7 +52,7 @@ async def ls(call: Call) -> web.Response:
     known = {each.spec.name for each in await client.volumes()} if pairs else set(found)
     used: set[str] = set()
     if any(key == "dangling" for key, _ in pairs):
-        used = await volumes.mounted(client)
+        used = await volume_deletion.mounted(client)
         used |= {each["Name"] for each in await node_client.ask(client, ListVolumes()) if each.get("Tasks")}
     for name, row in (await _on_node(client)).items():
         if name not in known and _passes(row, pairs, used=name in used):
@@ -116,7 +116,7 @@ async def remove(call: Call) -> web.Response:
         raise
     if not call.flag("force"):
         with suppress(NotFound):
-            await volumes.refuse_away(call.client, await call.client.get(Volume, name))
+            await volume_deletion.refuse_away(call.client, await call.client.get(Volume, name))
     try:
         await call.client.remove("volume", name, force=call.flag("force"))
     except NotFound:
@@ -125,7 +125,7 @@ async def remove(call: Call) -> web.Response:
             raise _in_use(name, waiting) from None
     except Conflict as error:
         raise _in_use(name, await _users(call.client, name), str(error)) from None
-    await volumes.remove_copies(call.client, name)
+    await volume_deletion.remove_copies(call.client, name)
     return done(204)
 
 
@@ -146,7 +146,7 @@ async def prune(call: Call) -> web.Response:
     pairs = call.filters()
     everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
     meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)
-    pruned = await volumes.prune(
+    pruned = await volume_deletion.prune(
         call.client,
         meant,
         named=everything,

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from manager.allocator import check_ports
 from manager.control import query
+from manager.control.data_warnings import data_warnings
 from manager.control.desired import StillThere, changed_service, check_free, new_service, update_labels
 from manager.control.removal import users_of
 from manager.control.sockets import notes_on_sockets
@@ -125,6 +126,8 @@ class Builder:
         if problems:
             raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
         warnings += [*notes_on_volumes(tx.view, there), *notes_on_sockets(tx.view, there)]
+        changed = {action.id for action in actions if action.action != "unchanged"}
+        warnings += data_warnings(tx.view, (service for service in there if service.id in changed))
         if request.prune:
             actions += self._prune(tx, request, names, warnings)
         return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))

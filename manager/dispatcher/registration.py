@@ -16,6 +16,7 @@ from pyswarm.transport.wire import to_bytes
 MAX_BYTES = 256 * 1024
 """Of a whole registration; a node with labels, plugins and two roots has a few thousand."""
 MAX_NAME = 255
+MAX_IMAGE_VOLUMES = 32
 MAX_AMOUNT = 2**62
 """Of a resource."""
 MAX_WORDS = 8192
@@ -101,6 +102,9 @@ def believed(status: TaskStatus) -> TaskStatus:
         raise Invalid("a task's status carries a time that is none")
     if status.reason is not None and not _storable(status.reason):
         status = replace(status, reason=None)
+    if status.image_volumes:
+        paths = (path for path in status.image_volumes if len(path) <= MAX_NAME and path.isprintable())
+        status = replace(status, image_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])
     words = (status.message, status.err, status.container_id, status.unknown)
     if max(map(len, words)) <= MAX_WORDS:
         return status

@@ -181,7 +181,7 @@ class Copy:
 
     async def clear(self) -> None:
         """Remove what the source has, now that it is at home elsewhere."""
-        await self._ask(self.source, RemoveVolume(name=self.name, force=True))
+        await self._ask(self.source, RemoveVolume(name=self.name, force=True, moved=True))
 
     async def discard(self) -> None:
         """Remove what the target has got so far, and the source's notes on what was sent."""

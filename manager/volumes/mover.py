@@ -164,5 +164,6 @@ def _arrived(before: Volume, after: Volume) -> bool:
     return (
         before.move is not None
         and not before.move.snapshot  # the former home's data are none of it
+        and before.move.phase in ("finishing", "finished")  # not `volume update --node` during the copy
         and after.node_id == before.move.to != before.node_id
     )

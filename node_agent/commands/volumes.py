@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import aclosing
+from dataclasses import asdict
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
@@ -41,6 +42,9 @@ class VolumeCommands:
             **on(ask.MakeVolume, self._make),
             **on(ask.RemoveVolume, self._remove),
             **on(ask.PruneVolumes, self._prune),
+            **on(ask.ListTrash, self._list_trash),
+            **on(ask.RestoreTrash, self._restore_trash),
+            **on(ask.DeleteTrash, self._delete_trash),
             **on(ask.SendVolume, self._send),
             **on(ask.ReceiveVolume, self._receive),
             **on(ask.DigestVolume, self._digest),
@@ -74,14 +78,32 @@ class VolumeCommands:
         (row,) = await self._storage.copies.rows([asked.name])
         # The managers know that nothing has it: what ended a moment ago is still being taken down here.
         await self._removal(use.tasks)
-        await asyncio.to_thread(self._storage.uses.remove, asked.name)
+        if asked.moved:
+            await asyncio.to_thread(
+                self._storage.uses.discard, asked.name, "moved to another node", redundant=True
+            )
+        else:
+            await asyncio.to_thread(self._storage.uses.remove, asked.name)
         return dict(row)
 
     async def _prune(self, asked: ask.PruneVolumes, exchange: Exchange) -> ask.Pruned:
         deleted, freed = await asyncio.to_thread(
-            lambda: self._storage.uses.prune(all_volumes=asked.all, keep=frozenset(asked.keep))
+            lambda: self._storage.uses.prune(
+                all_volumes=asked.all, keep=frozenset(asked.keep), only=frozenset(asked.only)
+            )
         )
         return {"deleted": list(deleted), "reclaimed": freed}
+
+    async def _list_trash(self, asked: ask.ListTrash, exchange: Exchange) -> list[ask.Struct]:
+        return [asdict(entry) for entry in await asyncio.to_thread(self._storage.trash.entries)]
+
+    async def _restore_trash(self, asked: ask.RestoreTrash, exchange: Exchange) -> ask.Nothing:
+        await asyncio.to_thread(self._storage.trash.restore, asked.id, asked.name)
+        return {}
+
+    async def _delete_trash(self, asked: ask.DeleteTrash, exchange: Exchange) -> ask.Nothing:
+        await asyncio.to_thread(self._storage.trash.delete, asked.id)
+        return {}
 
     # ------------------------------------------------------------------------------ moving
 

@@ -189,6 +189,10 @@ class TaskMounts:
             volume = self._volumes.create(wanted, change=counts)
         else:
             volume = self._volumes.create(self._anonymous(work, mount, target))
+            task = work.task
+            self._volumes.note_origin(
+                volume.name, f"{task.service_name}.{task.slot or task.node_id}:{target}"
+            )
         data = self._volumes.attach(volume)
         work.used.append(volume.name)
         if not (mount.read_only or volume.anonymous):

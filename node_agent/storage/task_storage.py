@@ -22,9 +22,10 @@ from node_agent.storage.task_mounts import TaskMounts, refuse_duplicates
 from node_agent.volumes import VolumeStore
 from node_agent.volumes.copies import VolumeCopies
 from node_agent.volumes.moves import VolumeMoves
+from node_agent.volumes.trash import Trash
 from node_agent.volumes.uses import VolumeUses
 from pyswarm.clock import Clock, SystemClock
-from pyswarm.errors import NotFound
+from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 
 _STRAY = 3600.0
@@ -39,7 +40,8 @@ class Storage:
         self._paths = paths
         self._clock = clock or SystemClock()
         self._volumes = VolumeStore(paths.state / "volumes")
-        self.uses = VolumeUses(paths, self._volumes)
+        self.trash = Trash(paths.state / "volumes", self._clock)
+        self.uses = VolumeUses(paths, self._volumes, self.trash)
         self.copies = VolumeCopies(paths.state / "volumes", self._clock)
         self.moves = VolumeMoves(paths.state / "volumes", self.uses.of, self._clock)
         self._mounts = TaskMounts(paths, self._volumes, self.uses, self.copies, self._clock)
@@ -147,15 +149,19 @@ class Storage:
             with suppress(NotFound):
                 volume = self._volumes.get(name)
                 if volume.anonymous and volume.task_id == task_id and not keep_layer:
-                    self._volumes.remove(name)
+                    self._discard(name, task_id)
                 elif volume.options and name not in others:
                     self._volumes.detach(name)
+
+    def _discard(self, name: str, task_id: str) -> None:
+        with suppress(Conflict):  # another container has mounted it by its name: it stays until it is pruned
+            self.uses.discard(name, "its container was removed", owner=task_id)
 
     def _forget(self, task_id: str) -> None:
         self._release(task_id, False)
         for volume in self._volumes.list():
             if volume.anonymous and volume.task_id == task_id:
-                self._volumes.remove(volume.name)
+                self._discard(volume.name, task_id)
         for base in (self._paths.task_run(task_id), self._paths.task_state(task_id)):
             shutil.rmtree(base, ignore_errors=True)
 

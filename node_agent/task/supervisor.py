@@ -221,7 +221,7 @@ class Supervisor:
         self._records.save_images(self.id, self.image_ids)
         async with self._slots:
             self._launch = await self._preparation.launch(task, image, variables)
-        self._set(TaskState.READY, message="prepared", image_id=image.id)
+        self._set(TaskState.READY, message="prepared", image_id=image.id, image_volumes=tuple(image.volumes))
 
     def _use_image(self, image_id: str) -> None:
         self.image_ids = (*self.image_ids, image_id)

@@ -27,6 +27,8 @@ _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}\Z")
 _RECORD = "volume.json"
 _MARKER = "filling"
 """There while the image's content is copied in; found later, the copy was cut short and is done again."""
+_ORIGIN = "origin"
+"""Names the task and path of an anonymous volume. Its mtime is when the volume was ready for its container."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -153,8 +155,33 @@ class VolumeStore:
                 marker.touch()
                 copy_tree(source, data)
                 marker.unlink()
+                with suppress(FileNotFoundError):
+                    os.utime(home / _ORIGIN)
         except (FileNotFoundError, NotADirectoryError):
             marker.unlink(missing_ok=True)
+
+    def note_origin(self, name: str, origin: str) -> None:
+        """Record where a new anonymous volume is mounted."""
+        with suppress(FileExistsError), (self._root / name / _ORIGIN).open("x") as file:
+            file.write(origin)
+
+    def origin(self, name: str) -> str:
+        """Return what `note_origin` recorded, or ""."""
+        try:
+            return (self._root / name / _ORIGIN).read_text()
+        except (OSError, ValueError):
+            return ""
+
+    def holds_data(self, name: str) -> bool:
+        """Whether the volume has content on this disk, other than an anonymous volume's untouched copy of the image."""
+        home = self._root / name
+        if self.get(name).options or not (home / "_data").is_dir() or self.needs_filling(name):
+            return False
+        changed = ("find", str(home / "_data"), "-cnewer", str(home / _ORIGIN), "-print", "-quit")
+        found = subprocess.run(changed, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        return bool(
+            found.stdout or found.returncode
+        )  # without an origin, or when in doubt, it counts as data
 
     def remove(self, name: str, users: Iterable[str] = ()) -> None:
         """Delete a volume and its content; Conflict while tasks (`users`) have it."""

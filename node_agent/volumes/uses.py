@@ -11,8 +11,9 @@ from itertools import islice
 
 from node_agent.interfaces import Paths
 from node_agent.volumes.store import LocalVolume, VolumeStore
-from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.errors import PyswarmError
+from node_agent.volumes.trash import Trash
+from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
+from pyswarm.errors import Conflict, PyswarmError
 
 MOST_HELD = 2_000
 """Volumes that the managers are told of when the agent connects."""
@@ -31,9 +32,10 @@ class VolumeUse:
 class VolumeUses:
     """What the node's volumes are, and what may become of them while tasks use them."""
 
-    def __init__(self, paths: Paths, volumes: VolumeStore) -> None:
+    def __init__(self, paths: Paths, volumes: VolumeStore, trash: Trash) -> None:
         self._paths = paths
         self._volumes = volumes
+        self._trash = trash
 
     def list(self) -> Sequence[VolumeUse]:
         """All volumes of this node, by name, with the tasks that have them."""
@@ -64,21 +66,40 @@ class VolumeUses:
         return self._use(self._volumes.create(volume), self.by_volume())
 
     def remove(self, name: str) -> None:
-        """Delete a volume with its content; Conflict while a task here uses it."""
+        """Permanently delete a volume that a user has named. Raises Conflict while a task here uses it."""
         self._volumes.remove(name, self.of(name))
 
-    def prune(self, *, all_volumes: bool = False, keep: Collection[str] = ()) -> tuple[Sequence[str], int]:
-        """Delete anonymous volumes (with `all_volumes`, named ones but `keep` too) that no task here uses;
-        their names and the bytes freed."""
+    def discard(self, name: str, reason: str, *, owner: str = "", redundant: bool = False) -> None:
+        """Remove a volume as a side effect: if it holds data, it goes to the trash. Raises Conflict while a task other
+        than `owner` uses it. `redundant` says that another node has the same data."""
+        if users := sorted(set(self.of(name)) - {owner}):
+            raise Conflict(f"volume {name} is in use by {', '.join(users)}")
+        if self._volumes.holds_data(name):
+            self._trash.put(name, reason, redundant=redundant)
+        else:
+            self._volumes.remove(name)
+
+    def prune(
+        self, *, all_volumes: bool = False, keep: Collection[str] = (), only: Collection[str] = ()
+    ) -> tuple[Sequence[str], int]:
+        """Delete the anonymous volumes that no task here uses, and with `all_volumes` the named ones too. Volumes in
+        `keep` stay; if `only` is given, all others stay. Returns the names and the bytes freed.
+
+        A `.kept-DATE` volume goes to the trash, because its user may never have heard of it.
+        """
         freed, gone = 0, list[str]()
         users_of = self.by_volume()
         for volume in self._volumes.list():
-            if volume.name in users_of or volume.name in keep:
+            if volume.name in users_of or volume.name in keep or (only and volume.name not in only):
                 continue
-            if volume.anonymous or ANONYMOUS in volume.labels or all_volumes:
+            if not (volume.anonymous or ANONYMOUS in volume.labels or all_volumes):
+                continue
+            if KEPT_OF in volume.labels:
+                self.discard(volume.name, "pruned")
+            else:
                 freed += self._volumes.size(volume.name)
                 self._volumes.remove(volume.name)
-                gone.append(volume.name)
+            gone.append(volume.name)
         return gone, freed
 
     def _use(self, volume: LocalVolume, users_of: Mapping[str, Sequence[str]]) -> VolumeUse:

@@ -384,6 +384,8 @@ class RemoveVolume(NodeRequest[Struct]):
     verb = "volume.rm"
     name: str
     force: bool = False
+    moved: bool = False
+    """The volume has moved to another node, and no user asked for its removal: it goes to the trash."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -391,6 +393,30 @@ class PruneVolumes(NodeRequest[Pruned]):
     verb = "volume.prune"
     all: bool = False
     keep: tuple[str, ...] = ()
+    only: tuple[str, ...] = ()
+    """If not empty, no other volume is deleted."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListTrash(NodeRequest[list[Struct]]):
+    """List the volumes in the node's trash: `id`, `name`, `origin`, `reason`, `size`, `trashed`."""
+
+    verb = "trash.ls"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreTrash(NodeRequest[Nothing]):
+    """Turn an entry of the trash into the named volume `name`."""
+
+    verb = "trash.restore"
+    id: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeleteTrash(NodeRequest[Nothing]):
+    verb = "trash.rm"
+    id: str
 
 
 Still = Mapping[str, Sequence[str]]

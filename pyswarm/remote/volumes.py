@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pyswarm.api.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume, VolumeCopies
-from pyswarm.docker.labels import ANONYMOUS
-from pyswarm.docker.pruning import Chosen
+from pyswarm.api.node_commands import VolumeCopies
 from pyswarm.docker.time_parsing import parse_rfc3339
-from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.errors import Conflict, PyswarmError
+from pyswarm.moved import moved_names
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.status.reasons import move_failure
@@ -62,7 +60,7 @@ async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Cop
                 rows = await node_client.ask(client, VolumeCopies(names=tuple(sorted(names))), node=node.id)
             except PyswarmError:  # it is older, or has just gone
                 return ()
-        return [_copy(node, row) for row in rows]
+        return [copy_from_row(node, row) for row in rows]
 
     found = await asyncio.gather(*map(of, await node_client.ready(client)))
     return sorted((c for some in found for c in some), key=lambda c: (c.volume, c.node.description.hostname))
@@ -78,7 +76,7 @@ async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy
     return [*lost, *copies]
 
 
-def _copy(node: Node, row: Mapping[str, Any]) -> Copy:
+def copy_from_row(node: Node, row: Mapping[str, Any]) -> Copy:
     return Copy(
         volume=str(row.get("Name", "")),
         node=node,
@@ -109,73 +107,5 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
         raise Conflict(f"{name} {'was not restored' if asked.snapshot else 'is where it was'}: {why}")
 
 
-async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
-    """Remove a volume, its record and every copy; returns what the copies were. Raises Conflict while a service needs
-    it, and without `force` when the node that has its data does not answer."""
-    if volume.node_id and not force:
-        await refuse_away(client, volume)
-    await client.remove("volume", volume.id, force=force)
-    return await remove_copies(client, volume.spec.name)
-
-
-async def refuse_away(client: Client, volume: Volume) -> None:
-    home = next((node for node in await client.nodes() if node.id == volume.node_id), None)
-    if home is not None and home.status.state != NodeState.READY:
-        raise Conflict(
-            f"volume {volume.spec.name} is on node {home.description.hostname}, which does not answer: wait for it, or "
-            "remove the volume with --force, and what is on that node stays there"
-        )
-
-
-async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
-    """Remove what the nodes that answer have under this name."""
-    removed: list[Copy] = []
-    for node in await node_client.ready(client):
-        try:
-            row = await node_client.ask(client, RemoveVolume(name=name, force=True), node=node.id)
-        except NotFound:
-            continue
-        removed.append(_copy(node, {**(row or {}), "Name": name}))
-    return removed
-
-
-async def mounted(client: Client) -> set[str]:
-    """Names of the volumes that services and containers have, also those that never ran: no node knows of these."""
-    mounts = (each for service in await client.services() for each in service.spec.task.container.mounts)
-    return {each.source for each in mounts if each.type == "volume" and each.source}
-
-
-async def prune(
-    client: Client,
-    chosen: Chosen,
-    *,
-    named: bool,
-    trying: Callable[[], AbstractContextManager[object]],
-    on: str = "",
-) -> Pruned:
-    """Remove the chosen volumes that nothing uses, with what the nodes have of them: those without a name, and with
-    `named` the others too. `trying` stands round each removal, for what the managers refuse. `on` is the id of the
-    only node that is meant."""
-    deleted: list[str] = []
-    asked = [node for node in await node_client.ready(client) if on in ("", node.id)]
-    spared = {node.id for node in await client.nodes()} - {node.id for node in asked}
-    for volume in await client.volumes([("dangling", "true")]):
-        if volume.node_id in spared:
-            continue
-        if (named or ANONYMOUS in volume.spec.labels) and chosen.takes(volume.spec.labels, 0):
-            with trying():
-                await client.remove("volume", volume.id)
-                deleted.append(volume.spec.name)
-    # A node that has nothing of a service just now may still hold the volume that the service waits for.
-    keep = {volume.spec.name for volume in await client.volumes()}
-    keep |= await mounted(client)
-    reclaimed = 0
-    for node in asked:
-        rows = await node_client.ask(client, ListVolumes(), node=node.id) if chosen != Chosen() else ()
-        others = {row["Name"] for row in rows if not chosen.takes(row["Labels"], 0)} - set(deleted)
-        done = await node_client.ask(
-            client, PruneVolumes(all=named, keep=tuple(sorted(keep | others))), node=node.id
-        )
-        deleted += done["deleted"]
-        reclaimed += done["reclaimed"]
-    return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}
+if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled imports from the type checker
+    __getattr__ = moved_names(__name__)

@@ -254,6 +254,22 @@ async def test_anonymous_volumes_go_with_their_task(lab: Lab, storage: Storage, 
     assert len(storage.uses.list()) == 2
     await storage.forget("t1")
     assert storage.uses.list() == []
+    assert storage.trash.entries() == [], "an empty volume and a copy of the image are not worth keeping"
+
+
+async def test_an_anonymous_volume_that_was_written_to_goes_to_the_trash(
+    storage: Storage, lower: Path
+) -> None:
+    _, made = await prepare(storage, lower, task(), replace(IMAGE, volumes=("/data",)))
+    await asyncio.sleep(0.05)  # file timestamps advance in ticks
+    (Path(made["/data"].source) / "sub" / "suid").write_text("y")
+    await storage.release("t1", keep_layer=False)
+    assert storage.uses.list() == []
+    (entry,) = storage.trash.entries()
+    assert entry.origin.endswith(":/data")
+    storage.trash.restore(entry.id, "rescued")
+    assert (Path(storage.uses.inspect("rescued").mountpoint) / "sub" / "suid").read_text() == "y"
+    assert storage.uses.prune() == ([], 0), "it is a named volume now"
 
 
 async def test_binds(lab: Lab, storage: Storage, lower: Path) -> None:

@@ -364,6 +364,7 @@ def test_volumes(swarm: CliManager) -> None:
     assert (removed.stdout, removed.stderr.split()[:4]) == ("data\n", ["data:", "1.2MB", "on", "alpha,"])
     assert swarm.played.asked == [("volume.rm", {"name": "data", "force": True})]
     swarm("volume", "create", "old")
+    swarm.played.answers["volume.ls"] = [{"Name": name, "Labels": {}} for name in ("old", "anonymous")]
     swarm.played.answers["volume.prune"] = {"deleted": ["old", "anonymous"], "reclaimed": 2_000_000}
     assert (
         swarm("volume", "prune", "-af").stdout
@@ -859,9 +860,11 @@ def test_events_of_nodes_tell_how_they_are() -> None:
 def test_a_prune_keeps_the_volumes_that_its_filter_spares(swarm, command, chosen, kept):
     nothing = {"deleted": [], "reclaimed": 0}
     listed = [{"Name": "dear", "Labels": {"dear": ""}}, {"Name": "plain", "Labels": {}}]
+    listed = [{**row, "Anonymous": True} for row in listed]
     swarm.played.answers |= {"volume.ls": listed, "volume.prune": nothing, "image.prune": nothing}
     swarm(*command, "-f", "--filter", chosen)
-    assert dict(swarm.played.asked)["volume.prune"] == {"keep": [kept]}
+    asked = dict(swarm.played.asked)["volume.prune"]
+    assert (asked["keep"], asked["only"]) == ([kept], list({"dear", "plain"} - {kept}))
 
 
 def test_events_of_the_past_are_told_however_slowly_they_come(swarm, monkeypatch):
@@ -877,7 +880,7 @@ def test_a_prune_tells_what_the_managers_refuse(swarm, monkeypatch):
         raise Conflict("volume old is in use by now")
 
     swarm("volume", "create", "old")
-    swarm.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
+    swarm.played.answers["volume.ls"] = []
     monkeypatch.setattr("pyswarm.client.Client.remove", refuse)
     assert "in use by now" in swarm("volume", "prune", "-af", code=1).stderr
 

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
-from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Volume
+from pyswarm.objects import SLOT_OF_LABEL, Cluster, Node, Service, Task, TaskStatus, Volume
 from pyswarm.specs import STACK_LABEL, ContainerSpec, Mount, ServiceMode, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.status.data_loss import anonymous_paths
 from tests.unit import docker_engine
 from tests.unit.cli_manager import CliManager
 
@@ -30,6 +31,7 @@ VOLUMES = {
     "shop_protected": OWN,  # created by the project before the file declared it external
     "shop_former": OWN,
 }
+ON_NODES = ("shop_data", "shop_former", "anonymous-1", "stray")
 MOUNTS = (
     Mount(source="shop_data", target="/data", volume_labels=OWN),
     Mount(source="shop_protected", target="/protected"),
@@ -54,6 +56,7 @@ def cluster(run_dir: Path, *, replicas: int = 1, per_slot: bool = False) -> Iter
         *(Volume(id=name, spec=VolumeSpec(name=name, labels=labels)) for name, labels in VOLUMES.items()),
     ]
     with CliManager(run_dir, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+        manager.played.answers["volume.ls"] = [{"Name": name, "Labels": {}, "Tasks": []} for name in ON_NODES]
         manager.played.answers["volume.prune"] = {"deleted": [], "reclaimed": 0}
         yield manager
 
@@ -96,3 +99,55 @@ def test_prune_keeps_the_slot_volumes_of_a_service_without_tasks(tmp_path, repli
         assert "shop_former" in deleted(manager)
         assert "shop_data.1" not in deleted(manager)
         assert "in use" in manager("volume", "rm", "shop_data.1", code=1).stderr
+
+
+def test_prune_names_the_volumes_first_and_deletes_no_others(tmp_path):
+    with cluster(tmp_path, replicas=0) as manager:
+        asked = manager("volume", "prune", "--all", input="n\n").stdout
+        assert "  shop_former (on " in asked
+        assert "  stray (on " in asked
+        assert "anonymous-1" not in asked, "the stopped service's templated mount means it"
+        assert not deleted(manager)
+        manager("volume", "prune", "--all", input="y\n")
+        requests = [args for verb, args in manager.played.asked if verb == "volume.prune"]
+        assert {tuple(each["only"]) for each in requests} == {("shop_former", "stray")}
+
+
+def test_a_trash_entry_comes_back_as_a_volume_of_its_node(tmp_path):
+    entry = {
+        "id": "0123456789ab",
+        "name": "",
+        "origin": "db.1:/db",
+        "reason": "gone",
+        "size": 5,
+        "trashed": 1.0,
+    }
+    with cluster(tmp_path) as manager:
+        manager.played.answers |= {"trash.ls": [entry], "trash.restore": {}}
+        assert "db.1:/db" in manager("volume", "trash").stdout
+        restore = ("volume", "trash", "--restore", entry["id"], "--name")
+        assert "already exists" in manager(*restore, "shop_data", code=1).stderr
+        assert "No such trash entry" in manager("volume", "trash", "--restore", "nope", code=1).stderr
+        manager(*restore, "rescued")
+        assert [args for verb, args in manager.played.asked if verb == "trash.restore"] == [
+            {"id": entry["id"], "name": "rescued"}
+        ]
+        assert manager.objects(lambda view: view.by_name(Volume, "rescued")).node_id
+
+
+def test_plan_and_deploy_name_paths_whose_data_does_not_stay(tmp_path):
+    file = tmp_path / "stack.yml"
+    file.write_text(
+        f"services: {{db: {{image: busybox, volumes: [/var/lib/db, '{tmp_path}:/a:ro', '/usr:/b']}}}}"
+    )
+    with cluster(tmp_path) as manager:
+        for command in (("plan",), ("deploy", "--detach", "--resolve-image", "never")):
+            output = manager("stack", *command, "-c", str(file), "app", code=None).output
+            assert "empty anonymous volume at /var/lib/db" in output
+            assert "/usr does not move" in output
+
+
+def test_an_images_volume_counts_unless_a_mount_covers_it():
+    spec = ServiceSpec(name="db", task=TaskSpec(container=ContainerSpec(mounts=MOUNTS[:1])))
+    task = Task(id="t", status=TaskStatus(image_volumes=("/data/", "/var/lib/db")))
+    assert anonymous_paths(spec, [task]) == ["/var/lib/db"]

@@ -101,6 +101,8 @@ RULES: Mapping[str, Rule] = {
     "volume.create": _volume,
     "volume.rm": _volume,
     "volume.prune": _everywhere("operator"),
+    "trash.ls": _everywhere("viewer"),
+    **dict.fromkeys(("trash.restore", "trash.rm"), _everywhere("operator")),
     **dict.fromkeys(("task.stats", "task.health"), _task("viewer")),
     "task.top": _top,
     **dict.fromkeys(

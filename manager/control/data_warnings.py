@@ -1,0 +1,32 @@
+"""Warnings of `stack deploy` and `stack plan` about data that does not stay with its service."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from manager.state import View
+from pyswarm.objects import Service
+from pyswarm.status.data_loss import anonymous_paths, bound_paths
+from pyswarm.status.tasks import wanted
+from pyswarm.validation.constraints import node_matches
+
+
+def data_warnings(view: View, services: Iterable[Service]) -> Iterator[str]:
+    """Yield the warnings for services that a deploy creates or changes."""
+    for service in services:
+        name, tasks = service.spec.name, filter(wanted, view.tasks_of_service(service.id))
+        if paths := anonymous_paths(service.spec, tasks):
+            yield (
+                f"service {name}: every new task starts with an empty anonymous volume at {', '.join(paths)}, and the "
+                "previous task's data goes to the trash (`pyswarm volume trash`). Mount a named volume there to keep it"
+            )
+        if (paths := bound_paths(service.spec)) and _may_change_nodes(view, service):
+            yield (
+                f"service {name}: {', '.join(paths)} does not move with its tasks to another node. Use a named volume, "
+                "mount the path read-only, or constrain the service to one node"
+            )
+
+
+def _may_change_nodes(view: View, service: Service) -> bool:
+    constraints = service.spec.task.placement.constraints
+    return sum(node_matches(constraints, node) for node in view.nodes()) > 1

@@ -1,0 +1,163 @@
+"""The gate through which every client deletes volumes: the command line, the web UI and the Engine API.
+
+The manager refuses to remove a volume that a service uses, and each node refuses while a container has it mounted.
+This module adds what neither of them knows: which node holds the only copy, which volumes a service will mount again,
+and what a command is about to delete. `pyswarm.status.data_loss` has the rules. Removals that no user asked for do not
+pass through here: they go to the node's trash (`node_agent.volumes.uses.VolumeUses.discard`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from pyswarm.api.node_commands import ListVolumes, Pruned, PruneVolumes, RemoveVolume
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.docker.pruning import Chosen
+from pyswarm.errors import Conflict, NotFound, PyswarmError
+from pyswarm.objects import Node, NodeState, Volume
+from pyswarm.remote import node_client
+from pyswarm.remote.volumes import Copy, copy_from_row
+from pyswarm.status.data_loss import mounted_names
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def remove_volume(client: Client, volume: Volume, *, force: bool = False) -> Sequence[Copy]:
+    """Delete a volume's record and its data on every node, and return the deleted copies. Raises Conflict while a
+    service uses it, and without `force` while its home node is unreachable."""
+    if volume.node_id and not force:
+        await refuse_away(client, volume)
+    await client.remove("volume", volume.id, force=force)
+    return await remove_copies(client, volume.spec.name)
+
+
+async def refuse_away(client: Client, volume: Volume) -> None:
+    """Raise Conflict if the volume's home node is unreachable."""
+    home = next((node for node in await client.nodes() if node.id == volume.node_id), None)
+    if home is not None and home.status.state != NodeState.READY:
+        raise Conflict(
+            f"volume {volume.spec.name} is on node {home.description.hostname}, which does not answer: wait for it, or "
+            "remove the volume with --force, which leaves its data on that node"
+        )
+
+
+async def remove_copies(client: Client, name: str) -> Sequence[Copy]:
+    """Delete the data that reachable nodes have under this name."""
+    removed: list[Copy] = []
+    for node in await node_client.ready(client):
+        try:
+            row = await node_client.ask(client, RemoveVolume(name=name, force=True), node=node.id)
+        except NotFound:
+            continue
+        removed.append(copy_from_row(node, {**(row or {}), "Name": name}))
+    return removed
+
+
+async def remove_anonymous(client: Client, names: Iterable[str], node: str) -> None:
+    """Delete the anonymous volumes of removed containers, as `-v` asks. Those that are still in use stay."""
+    in_use = mounted_names(await client.services())
+    for name in sorted(names):
+        if not in_use(name):
+            with suppress(PyswarmError):
+                await node_client.ask(client, RemoveVolume(name=name), node=node)
+
+
+async def mounted(client: Client) -> set[str]:
+    """Return the names of the volumes that services and containers mount, including those that never ran."""
+    mounts = (each for service in await client.services() for each in service.spec.task.container.mounts)
+    return {each.source for each in mounts if each.type == "volume" and each.source}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodePrune:
+    """What a prune does on one node."""
+
+    node: Node
+    delete: frozenset[str]
+    keep: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PrunePlan:
+    """What a prune is going to delete. `carry_out` deletes nothing else, whatever has become unused since."""
+
+    records: Sequence[Volume]
+    nodes: Sequence[NodePrune]
+
+    def lines(self) -> list[str]:
+        """Return a line for each volume: `shop_data (on w1, w2)`."""
+        hosts: dict[str, list[str]] = {each.spec.name: [] for each in self.records}
+        for each in self.nodes:
+            for name in each.delete:
+                hosts.setdefault(name, []).append(each.node.description.hostname)
+        return [f"{name} (on {', '.join(on)})" if on else name for name, on in sorted(hosts.items())]
+
+
+async def plan_prune(client: Client, chosen: Chosen, *, named: bool, on: str = "") -> PrunePlan:
+    """Find the unused anonymous volumes that pass the filters, and with `named` the named ones too. `on` limits this
+    to one node. A volume whose home node is unreachable stays."""
+    all_nodes = await client.nodes()
+    nodes = [node for node in all_nodes if node.status.state == NodeState.READY and on in ("", node.id)]
+    spared = {node.id for node in all_nodes} - {node.id for node in nodes}
+    rows = [await node_client.ask(client, ListVolumes(), node=node.id) for node in nodes]
+    records = [
+        each
+        for each in await client.volumes([("dangling", "true")])
+        if each.node_id not in spared
+        and (named or ANONYMOUS in each.spec.labels)
+        and chosen.takes(each.spec.labels, 0)
+    ]
+    doomed = {each.spec.name for each in records}
+    known = {each.spec.name for each in await client.volumes()}
+    in_use = mounted_names(await client.services())
+    plans: list[NodePrune] = []
+    for node, listed in zip(nodes, rows, strict=True):
+        unknown = {
+            row["Name"]
+            for row in listed
+            if row["Name"] not in known
+            and not (row.get("Tasks") or in_use(row["Name"]))
+            and (named or row.get("Anonymous") or ANONYMOUS in row["Labels"])
+            and chosen.takes(row["Labels"], 0)
+        }
+        names = frozenset(row["Name"] for row in listed)
+        delete = names & (doomed | unknown)
+        plans.append(NodePrune(node=node, delete=delete, keep=names - delete))
+    return PrunePlan(records=records, nodes=plans)
+
+
+async def carry_out(
+    client: Client, plan: PrunePlan, trying: Callable[[], AbstractContextManager[object]]
+) -> Pruned:
+    """Delete the plan's volumes, except those that have come into use. `trying` wraps the removal of each record."""
+    deleted: list[str] = []
+    for volume in plan.records:
+        with trying():
+            await client.remove("volume", volume.id)
+            deleted.append(volume.spec.name)
+    needed: Collection[str] = {each.spec.name for each in await client.volumes()} | await mounted(client)
+    reclaimed = 0
+    for each in plan.nodes:
+        if only := sorted(each.delete.difference(needed)):
+            # Agents of 0.2.0 ignore `only`, and go by `keep`.
+            asked = PruneVolumes(all=True, keep=tuple(sorted(each.keep.union(needed))), only=tuple(only))
+            done = await node_client.ask(client, asked, node=each.node.id)
+            deleted += done["deleted"]
+            reclaimed += done["reclaimed"]
+    return {"deleted": list(dict.fromkeys(deleted)), "reclaimed": reclaimed}
+
+
+async def prune(
+    client: Client,
+    chosen: Chosen,
+    *,
+    named: bool,
+    trying: Callable[[], AbstractContextManager[object]],
+    on: str = "",
+) -> Pruned:
+    """Plan a prune and carry it out, for callers that have nobody to ask."""
+    return await carry_out(client, await plan_prune(client, chosen, named=named, on=on), trying)
