@@ -65,6 +65,12 @@ def _excluded(exclude: Sequence[str]) -> list[Taken]:
     return [Taken(ipaddress.ip_network(text, strict=False), "the machines' own network") for text in exclude]
 
 
+def _off_limits(spec: NetworkSpec, exclude: Sequence[str]) -> list[Taken]:
+    """Return the machines' subnets that this network may not ask for. A macvlan or ipvlan network may ask for any of
+    them: its purpose is to put tasks on such a subnet."""
+    return _excluded(exclude) if lan_of(spec.driver) is None else []
+
+
 def connected_subnets(view: View) -> list[Taken]:
     """What the nodes themselves are connected to."""
     return [
@@ -80,7 +86,7 @@ def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ())
     if not has_addresses(spec):
         return
     taken = [
-        *_excluded(exclude),
+        *_off_limits(spec, exclude),
         *(t for n in view.networks() for t in (*given_subnets(n), *_asked_subnets(n))),
     ]
     for where, subnet in checked_pools(spec):
@@ -159,7 +165,7 @@ class SubnetAllocator:
             gateway = ""
             if version in asked:
                 where, subnet = asked[version]
-                _check_overlap(subnet, [*machines, *given], where)
+                _check_overlap(subnet, [*_off_limits(spec, self._exclude), *given], where)
                 gateway = next(p.gateway for p in spec.ipam if p.subnet and _same(p.subnet, subnet))
             else:
                 avoid = [*given, *(t for other in others for t in _asked_subnets(other))]

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from manager.allocator import Allocator, check_network
+from manager.allocator.subnets import SubnetAllocator
 from pyswarm.errors import Conflict, Invalid, PyswarmError
-from pyswarm.objects import Cluster
-from pyswarm.specs import Driver, IpamPool, NetworkSpec
+from pyswarm.objects import Cluster, Network
+from pyswarm.specs import ClusterSpec, Driver, IpamPool, NetworkSpec
 from tests.unit.rounds import Rounds, network
 
 
@@ -73,3 +74,14 @@ def test_refuses(wanted: NetworkSpec, error: type[PyswarmError], text: str) -> N
         check_network(cluster().view, wanted, exclude=("192.168.0.0/16",))
     assert any(part in str(caught.value) for part in text.split("|"))
     assert str(caught.value).startswith("network mine")
+
+
+@pytest.mark.parametrize("kind", ["macvlan", "ipvlan"])
+def test_a_lan_network_may_have_the_machines_own_subnet(kind: str) -> None:
+    own = ("10.60.0.0/24",)
+    lan = spec(pool(own[0], ip_range="10.60.0.128/28"), driver=Driver(name=kind, options={"parent": "eth0"}))
+    check_network(cluster().view, lan, exclude=own)
+    (given,) = SubnetAllocator(own).pools([], Network(id="n", spec=lan), "c", ClusterSpec())
+    assert given.subnet == own[0]
+    with pytest.raises(Conflict, match="machines' own network"):
+        check_network(cluster().view, spec(pool(own[0])), exclude=own)
