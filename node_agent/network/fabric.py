@@ -193,6 +193,37 @@ class Fabric:
         """This node's end of a VXLAN, for a probe."""
         return Here(number, self.node.addr, self._port, self.node.underlay_mtu)
 
+    def refresh_mtu(self) -> bool:
+        """Read the MTU of the machine's link again and return whether it changed. If so, `node` has the new one, and
+        the next `change` needs plans that were made for it."""
+        with self._lock:
+            before, self.node = self.node, self._host.refresh_mtu()
+            if self.node == before:
+                return False
+            self._local, self._exact = local_plan(self.node), False
+            return True
+
+    def set_task_mtus(self, mtus: Mapping[str, int], tasks: Iterable[Path]) -> None:
+        """Set the MTU of both ends of running tasks' veths. `mtus` is by the name of the end in the fabric, and `tasks`
+        are the tasks' namespaces."""
+        route = self._inside.route
+        outdated = (link for link in route.links() if mtus.get(link.name, link.mtu) != link.mtu)
+        wanted = {link.index: mtus[link.name] for link in outdated}
+        if not wanted:
+            return
+
+        def set_inner_ends() -> None:
+            with contextlib.closing(netlink.Socket()) as inner:
+                ends = [link for link in inner.links() if link.kind == "veth" and link.peer in wanted]
+                inner.run(link_messages.link_mtu(link.index, wanted[link.peer]) for link in ends)
+
+        for path in tasks:
+            with contextlib.suppress(OSError, PyswarmError):  # the task is being removed
+                namespaces.inside(path, set_inner_ends)
+        route.run(
+            link_messages.link_mtu(i, mtu)._replace(tolerate=(errno.ENODEV,)) for i, mtu in wanted.items()
+        )
+
     def machine_subnets(self) -> tuple[str, ...]:
         """What the machine itself has routes to: a network of the same addresses would hide that from its tasks."""
         return self._host.subnets()
@@ -456,7 +487,8 @@ class Fabric:
             rules.transaction(_RESOLVER_RULES)
         with contextlib.closing(netlink.Socket()) as inner:
             self._plug(task_id, plan)
-            inner.run(task_messages(plan))  # last: addresses mean that the namespace is complete
+            # Last, because addresses mean that the namespace is complete.
+            inner.run(task_messages(replace(plan, interfaces=_with_actual_indexes(plan.interfaces))))
         return dns.open_sockets()
 
     def _plug(self, task_id: str, plan: TaskPlan) -> None:
@@ -470,7 +502,6 @@ class Fabric:
                 if interface.lan is None
                 for message in task_veth(task_id, position, interface, descriptor)
             ]
-            self._host.join_lans(plan.interfaces, descriptor)
             try:
                 self._inside.route.run(pairs)
             except netlink.NetlinkError as exc:
@@ -479,6 +510,8 @@ class Fabric:
                 names = [veth_name(task_id, position) for position in range(len(plan.interfaces))]
                 self._inside.route.run(link_messages.link_delete(name=name) for name in names)
                 self._inside.route.run(pairs)
+            # After the veths, whose indexes are fixed and must still be free.
+            self._host.join_lans(plan.interfaces, descriptor)
 
     def reconnect(
         self,
@@ -503,14 +536,12 @@ class Fabric:
                 stray = [link for link in inner.links() if link.kind in MODES and link.name not in staying]
                 inner.run(link_messages.link_delete(index=link.index) for link in stray)
             with namespaces.opened(namespaces.CURRENT) as descriptor:
-                self._host.join_lans(new.values(), descriptor)
                 for position, link in sorted(new.items()):
                     if link.lan is None:
                         self._inside.route.run(task_veth(task_id, position, link, descriptor))
-            # The kernel numbers links as it likes in a namespace that has had others.
-            fresh = [replace(link, index=socket.if_nametoindex(link.name)) for link in new.values()]
+                self._host.join_lans(new.values(), descriptor)
             with contextlib.closing(netlink.Socket()) as inner:
-                inner.run(task_messages(TaskPlan(interfaces=tuple(fresh))))
+                inner.run(task_messages(TaskPlan(interfaces=_with_actual_indexes(new.values()))))
                 inner.run(
                     [
                         route_messages.route(
@@ -538,6 +569,11 @@ class Fabric:
     def adopt(self, path: Path) -> dns.Sockets:
         """The resolver's sockets of a running task that a former agent attached."""
         return namespaces.inside(path, dns.open_sockets)
+
+
+def _with_actual_indexes(interfaces: Iterable[Interface]) -> tuple[Interface, ...]:
+    """Return the interfaces with the indexes that the kernel gave them in the calling thread's namespace."""
+    return tuple(replace(each, index=socket.if_nametoindex(each.name)) for each in interfaces)
 
 
 def _open_inside() -> _Inside:

@@ -56,7 +56,7 @@ def lan_kinds() -> Sequence[str]:
         for kind, modes in MODES.items():
             mode = next(iter(modes.values()))
             try:
-                route.run([lan_link("lan", kind=kind, mode=mode, parent=0, netns=here.fileno())])
+                route.run([lan_link(kind=kind, mode=mode, parent=0, netns=here.fileno())])
             except netlink.NetlinkError as exc:
                 if exc.code == errno.ENODEV:
                     found.append(kind)

@@ -3,7 +3,9 @@ published ports and ways out."""
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,6 +22,7 @@ from pyswarm.validation.lan_networks import MODES
 TRANSIT_INDEX = 2
 """Of the transit's end in the fabric."""
 RULE_PRIORITY = 100
+DEFAULT_MTU = 1500
 _LINK_LOCAL = ("fe80:", "169.254.")
 
 
@@ -57,20 +60,30 @@ class HostSide:
         """The node with the MTU of the link that carries its VXLAN endpoint (1500 when none does, or it is the
         loopback), and free addresses for the transit (those it has, if it is there already)."""
         links = {link.index: link for link in self.route.links()}
-        mtu, own, taken = 1500, "", list[str]()
+        own, taken = "", list[str]()
         for index, cidr in self.route.addresses():
             address, name = cidr.partition("/")[0], links[index].name if index in links else ""
             if name == self._link and address.startswith("169.254."):
                 own = address
             else:
                 taken.append(address)
-            if address == node.addr and name not in ("", "lo"):
-                mtu = links[index].mtu
         host, fabric = transit_addresses(self._prefix, taken)
         if own.endswith(".1"):
             host, fabric = own, own[:-1] + "2"
+        mtu = self._underlay_mtu(node.addr) or DEFAULT_MTU
         self._node = replace(node, underlay_mtu=mtu, host_address=host, fabric_address=fabric)
         return self._node
+
+    def refresh_mtu(self) -> Node:
+        """Return the node with the current MTU of its link. It keeps the last one while no link has its address."""
+        mtu = self._underlay_mtu(self._node.addr) or self._node.underlay_mtu
+        self._node = replace(self._node, underlay_mtu=mtu)
+        return self._node
+
+    def _underlay_mtu(self, address: str) -> int:
+        """Return the MTU of the link that has this address; 0 if that is the loopback, or there is none."""
+        holders = {index for index, cidr in self.route.addresses() if cidr.partition("/")[0] == address}
+        return min((k.mtu for k in self.route.links() if k.index in holders and k.name != "lo"), default=0)
 
     def subnets(self) -> tuple[str, ...]:
         """What the machine itself has routes to."""
@@ -97,6 +110,9 @@ class HostSide:
             outside = {link.name: link for link in self.route.links()}
         host = self._node.host_address
         index = outside[self._link].index
+        if outside[self._link].mtu != self._node.underlay_mtu:
+            self.route.run([link_messages.link_mtu(index, self._node.underlay_mtu)])
+            inner.run([link_messages.link_mtu(TRANSIT_INDEX, self._node.underlay_mtu)])
         self.route.run([link_messages.link_up(index), route_messages.address(index, f"{host}/24")])
         namespaces.write_sysctls({f"net/ipv4/conf/{self._link}/route_localnet": "1"})
         firewalls.let_through(self._nft, self._link)
@@ -130,8 +146,8 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the machine's networks
 
     def join_lans(self, interfaces: Iterable[Interface], netns: int) -> None:
-        """Those of a task's links that are on the machine's own, into its namespace (a descriptor). Unavailable where
-        this machine has no such link."""
+        """Create a task's macvlan and ipvlan links. The calling thread is in the task's namespace, and `netns` is a
+        descriptor of it. The kernel chooses their indexes. Raises Unavailable if the parent link is missing."""
         wanted = [(interface, interface.lan) for interface in interfaces if interface.lan is not None]
         links = {link.name: link.index for link in self.route.links()} if wanted else {}
         for interface, lan in wanted:
@@ -141,15 +157,16 @@ class HostSide:
                     "the service to nodes that have it"
                 )
             message = link_messages.lan_link(
-                interface.name,
                 kind=lan.kind,
                 mode=MODES[lan.kind][lan.mode],
                 parent=links[lan.parent],
                 netns=netns,
-                index=interface.index,
                 mac=interface.mac,
             )
             self.route.run([message])
+            with closing(netlink.Socket()) as inner:
+                index = socket.if_nametoindex(link_messages.NEW_LAN_LINK)
+                inner.run([link_messages.link_rename(index, interface.name)])
 
     # ------------------------------------------------------------------------------------ forwarding, rules
 

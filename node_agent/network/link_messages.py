@@ -115,16 +115,28 @@ def veth(
     return _new_link(body + _info("veth", attr(1, other)), up=True, what=f"add veth {name}")
 
 
-def lan_link(
-    name: str, *, kind: str, mode: int, parent: int, netns: int, index: int = 0, mac: str = ""
-) -> Message:
-    """A macvlan or ipvlan link on the link `parent` of the socket's namespace; it appears in `netns`, down. One of
-    ipvlan has its parent's MAC."""
+NEW_LAN_LINK = "pyswarm-new-lan"
+"""The name of a macvlan or ipvlan link until it is renamed in its namespace."""
+
+
+def lan_link(*, kind: str, mode: int, parent: int, netns: int, mac: str = "") -> Message:
+    """Create a macvlan or ipvlan link on `parent`, a link of the socket's namespace. It appears in `netns`, down, as
+    `NEW_LAN_LINK`. An ipvlan link has its parent's MAC.
+
+    The final name and index cannot be given here: Linux 6.12 and older look them up in the socket's namespace, and
+    refuse `eth0` or index 2 because the machine has those.
+    """
     data = attr(1, u32(mode) if kind == "macvlan" else struct.pack("=H", mode))
-    body = attr(3, name_bytes(name)) + attr(5, u32(parent)) + attr(28, u32(netns))
+    body = attr(3, name_bytes(NEW_LAN_LINK)) + attr(5, u32(parent)) + attr(28, u32(netns))
     if mac and kind == "macvlan":
         body += attr(1, mac_bytes(mac))
-    return _new_link(body + _info(kind, data), up=False, what=f"add {kind} {name}", index=index)
+    return _new_link(body + _info(kind, data), up=False, what=f"add {kind} link")
+
+
+def link_rename(index: int, name: str) -> Message:
+    """Rename a link that is down."""
+    what = f"rename link {index} to {name}"
+    return _new_link(attr(3, name_bytes(name)), up=False, what=what, index=index, create=False)
 
 
 def hairpin(name: str) -> Message:

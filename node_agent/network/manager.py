@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import socket
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
-from node_agent.network import dns, fabric, namespaces
+from node_agent.network import dns, fabric, host_events, namespaces
 from node_agent.network.attached_tasks import AttachedTask, AttachedTasks
 from node_agent.network.container_files import ContainerFiles
 from node_agent.network.listening import Listening
@@ -58,7 +59,8 @@ class NetworkManager:
         resolv_conf: Path = Path("/etc/resolv.conf"),
         repair_interval: float = 60.0,
     ) -> None:
-        """`repair_interval` in seconds: how often drift is looked for; 0 is never."""
+        """`repair_interval` is the seconds between checks for drift. Changes to the machine's firewall and links are
+        followed as they happen. 0 turns both off."""
         self._paths = paths
         self._directory = paths.run / "network"
         self._attached = AttachedTasks(self._directory / "records")
@@ -99,6 +101,8 @@ class NetworkManager:
         self._jobs = Background()
         self._broken = asyncio.Event()
         """Set when something is known to need repair."""
+        self._links_changed = asyncio.Event()
+        self._subscriptions: list[socket.socket] = []
 
     # --------------------------------------------------------------------------------------- life cycle
 
@@ -109,6 +113,14 @@ class NetworkManager:
         self._plans[""] = overlay.local_plan(self._fabric.node)
         if self._repair_interval and self._repairing is None:
             self._repairing = self._jobs.start(self._repair_regularly(), name="repair the network")
+            self._watch_host()
+
+    def _watch_host(self) -> None:
+        firewall, links = host_events.subscribe_firewall(), host_events.subscribe_links()
+        self._subscriptions = [firewall, links]
+        self._jobs.start(host_events.watch_firewall(firewall, self._broken.set), name="watch the firewall")
+        self._jobs.start(host_events.watch_links(links, self._links_changed.set), name="watch the links")
+        self._jobs.start(self._follow_mtu(), name="follow the MTU")
 
     def _open(self) -> None:
         for directory in (self._paths.run / "netns", self._directory):
@@ -135,6 +147,8 @@ class NetworkManager:
         await self._relay.close()
         self._flushing = self._repairing = self._watching = None
         await self._jobs.end()
+        while self._subscriptions:
+            self._subscriptions.pop().close()
         async with self._changing:
             self._claims.release()
             if remove:
@@ -175,9 +189,12 @@ class NetworkManager:
         async with self._changing:
             self._tasks = tasks
             self._take_tables(networks, tuple(ingress))
-            if not self._adopted:
+            taking_over = not self._adopted
+            if taking_over:
                 await self._adopt(tasks)
             await self._change()
+            if taking_over:  # the link's MTU may have changed while no agent ran
+                await self._set_task_mtus()
 
     def _take_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
         """Plan anew what differs. A network that a task here is still attached to outlives its table."""
@@ -361,6 +378,40 @@ class NetworkManager:
                     _log.warning("the network was not as it should be, corrected: %s", what)
             except (PyswarmError, OSError) as exc:
                 _log.warning("the network could not be looked at for drift: %s", exc)
+
+    async def _follow_mtu(self) -> None:
+        """Give networks and running tasks the MTU that fits the machine's link whenever that changes."""
+        outdated = False
+        while True:
+            await self._links_changed.wait()
+            await asyncio.sleep(_REPAIR_PAUSE)
+            self._links_changed.clear()
+            try:
+                async with self._changing:
+                    outdated = await asyncio.to_thread(self._fabric.refresh_mtu) or outdated
+                    if outdated:
+                        await self._apply_mtu()
+                        outdated = False
+            except (PyswarmError, OSError) as exc:
+                _log.warning("could not adapt the networks to the link's MTU, will retry: %s", exc)
+                self._links_changed.set()
+                await asyncio.sleep(self._repair_interval)
+
+    async def _apply_mtu(self) -> None:
+        """Plan all networks again for the current MTU. The caller holds `_changing`."""
+        _log.info("the MTU of this node's link is now %d", self._fabric.node.underlay_mtu)
+        self._plans[""] = overlay.local_plan(self._fabric.node)
+        for network_id, table in list(self._tables.items()):
+            self._take_table(network_id, table)
+        if self._adopted:  # otherwise the first tables apply the plans
+            await self._change()
+            await self._set_task_mtus()
+
+    async def _set_task_mtus(self) -> None:
+        by_bridge = {plan.index: plan.mtu for plan in self._plans.values() if plan.lan is None}
+        mtus = {name: by_bridge[bridge] for name, bridge in self._plugs().items()}
+        tasks = [self._paths.netns(client.task_id) for client in self._dns.clients()]
+        await asyncio.to_thread(self._fabric.set_task_mtus, mtus, tasks)
 
     async def _claim_freed(self) -> None:
         """Open the published ports that other programs have given up meanwhile."""

@@ -124,6 +124,8 @@ class Link:
     up: bool
     master: int
     kind: str
+    peer: int = 0
+    """For a veth, the index of its other end in that end's namespace."""
 
 
 class Socket:
@@ -164,7 +166,7 @@ class Socket:
         failure: NetlinkError | None = None
         waiting = len(batch)
         while waiting:
-            for kind, flags, sequence, body in _messages_in(self._socket.recv(65536)):
+            for kind, flags, sequence, body in messages_in(self._socket.recv(65536)):
                 if kind != _NLMSG_ERROR or not first <= sequence < first + len(batch):
                     continue
                 waiting -= 1
@@ -184,7 +186,7 @@ class Socket:
             self._socket.send(b"".join(parts))
             waiting = len(messages)
             while waiting:
-                for kind, _flags, sequence, body in _messages_in(self._socket.recv(65536)):
+                for kind, _flags, sequence, body in messages_in(self._socket.recv(65536)):
                     if kind != _NLMSG_ERROR:
                         continue
                     waiting -= 1
@@ -207,7 +209,7 @@ class Socket:
         torn = False
         self._socket.send(self._request(kind, _NLM_F_DUMP, body))
         while True:
-            for answer, flags, sequence, payload in _messages_in(self._socket.recv(262144)):
+            for answer, flags, sequence, payload in messages_in(self._socket.recv(262144)):
                 if sequence != self._sequence:
                     continue
                 torn = torn or bool(flags & _NLM_F_DUMP_INTR)
@@ -222,7 +224,7 @@ class Socket:
         with self._lock:
             self._socket.send(self._request(message.type, 0, message.body))
             while True:
-                for kind, flags, sequence, body in _messages_in(self._socket.recv(65536)):
+                for kind, flags, sequence, body in messages_in(self._socket.recv(65536)):
                     if sequence != self._sequence:
                         continue
                     if kind == _NLMSG_ERROR:
@@ -285,7 +287,7 @@ class Socket:
         return found
 
 
-def _messages_in(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
+def messages_in(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
     """(type, flags, sequence, body) of each message in what was received."""
     offset = 0
     while offset + 16 <= len(data):
@@ -326,4 +328,5 @@ def _link(body: bytes) -> Link:
         up=bool(flags & IFF_UP),
         master=struct.unpack("=I", parts[10])[0] if 10 in parts else 0,
         kind=info.get(1, b"").rstrip(b"\0").decode(),
+        peer=struct.unpack("=I", parts[5])[0] if 5 in parts else 0,
     )
