@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import functools
 import os
@@ -19,6 +18,7 @@ from pyswarm.errors import Invalid, PyswarmError, Unavailable, Unreachable, Untr
 if TYPE_CHECKING:
     from pyswarm.client import Client
     from pyswarm.clock import Clock
+    from pyswarm.host.nodeconfig import NodeConfig
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -110,16 +110,7 @@ class App:
             return (
                 f"this node is a worker: run this on a manager ({managers}), or name one with --context{more}"
             )
-        return f"this node's manager does not run: {self._last_words()}"
-
-    def _last_words(self) -> str:
-        """The error in the last line of the manager's log."""
-        log = self.state_dir / "log" / "manager.log"
-        lines: list[str] = []
-        with contextlib.suppress(OSError):
-            lines = log.read_bytes()[-8192:].decode(errors="replace").strip().splitlines()
-        _, _, text = (lines[-1] if lines else "").partition(" error ")
-        return text or f"it starts, or was stopped: try again in a moment, and see {log}"
+        return f"this node's manager does not run: {_manager_error(config)}"
 
     def run(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """`work` with a connection, in an event loop of its own."""
@@ -263,6 +254,16 @@ task_options = option_set(
     quiet_option("Only display task IDs."),
 )
 """What every list of tasks takes: filters, and how the rows are shown (see `service.show_tasks`)."""
+
+
+def _manager_error(config: NodeConfig) -> str:
+    """Return the error in the last line of the manager's log, or where to look for one."""
+    from pyswarm.host import daemons, startup
+
+    lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)
+    _, _, text = "".join(lines).partition(" error ")
+    log = daemons.log_location(config, "manager")
+    return text or f"it starts, or was stopped: try again in a moment, and see {log}"
 
 
 def _check_disk(state: Path) -> None:

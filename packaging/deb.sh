@@ -31,11 +31,12 @@ from cli.main import main
 sys.exit(main())
 EOF
 chmod 755 "$stage/root$home/bin/pyswarm"
-# What commands import is compiled here: on a machine root alone can write it down, and everybody else's commands would
-# compile it each time. Python believes it without a look at the sources, whose times dpkg sets.
+# Compile everything now. Otherwise the daemons' first start would do it, which takes a minute on a slow machine, and
+# commands of users other than root would do it on every run. The files are not checked against the sources'
+# modification times, which dpkg sets.
 here=$(realpath "$stage/root")
-"$python" -m compileall -q --invalidation-mode unchecked-hash -s "$here" -p / \
-    "$here$home"/lib/python3*/site-packages/{cli,compose,engine_api,pyswarm,click,google,yaml}
+"$python" -m compileall -q -j 0 --invalidation-mode unchecked-hash -s "$here" -p / -x '/tests/' \
+    "$here$home"/lib/python3*/site-packages
 ln -s ../lib/pyswarm/bin/pyswarm "$stage/root/usr/bin/pyswarm"
 cp LICENSE "$stage/root/usr/share/doc/pyswarm/copyright"
 cp -r docs "$stage/root/usr/share/doc/pyswarm/"

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING, Any
 from cli.machine import disk, leaving
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Conflict, Fatal, Invalid, Locked, PyswarmError, Unavailable
-from pyswarm.host import nodeconfig, supervisor, tmpfs
-from pyswarm.host.daemons import last_words, start, stop, systemd_runs, wait_for
+from pyswarm.host import daemons, nodeconfig, supervisor, tmpfs
+from pyswarm.host.daemons import last_words, start, stop, systemd_runs
 from pyswarm.host.nodeconfig import CgroupDriver, NodeConfig, Ports
 from pyswarm.specs import ClusterSpec, ExternalCA, NodeSpec, RaftSettings
 
@@ -34,7 +34,8 @@ if TYPE_CHECKING:
 
 ANY_ADDRESS = "0.0.0.0"
 START_TIMEOUT = 60.0
-"""Seconds for the daemons to answer after `init`."""
+"""Seconds that the daemons may be idle without being ready. Time in which they work does not count."""
+READY_CALL_TIMEOUT = 10.0
 
 PROGRAMS: Mapping[str, str] = {
     "etcd": "etcd-server",
@@ -215,15 +216,17 @@ def wait_up(config: NodeConfig) -> None:
         found = nodeconfig.trouble(config)
         return sign.exists() or found.lasting or (bool(found.text) and not manages)
 
-    up = wait_for(settled, START_TIMEOUT)
+    failure = daemons.wait_until(config, settled, START_TIMEOUT)
     if sign.exists():
         return
     if (found := nodeconfig.trouble(config)).text:
         raise Unavailable(
             found.text if found.lasting else f"this node runs, but no manager takes it: {found.text}"
         )
-    if not up:
-        raise Unavailable(f"the daemons did not start within {START_TIMEOUT:.0f} s:\n{last_words(config)}")
+    if failure:
+        raise Unavailable(
+            f"the daemons did not start ({failure}). Their last log lines:\n{last_words(config)}"
+        )
 
 
 def undo(config: NodeConfig, *, remove_all: bool) -> None:
@@ -492,25 +495,36 @@ def _wait_ready(config: NodeConfig) -> InitResult:
 
 
 async def _ready(config: NodeConfig) -> InitResult:
+    """Wait until the manager reports this node as ready. Raises Unavailable with the daemons' last log lines."""
     import asyncio
 
+    watch = daemons.watch_startup(config, START_TIMEOUT)
+    began = time.monotonic()
+    while True:
+        reason = "the manager has not opened its socket"
+        if config.socket.exists():
+            try:
+                if result := await _result_if_ready(config):
+                    return result
+                reason = "the agent has not registered with the manager"
+            except Locked:
+                raise
+            except PyswarmError as error:
+                reason = str(error)
+        if failure := watch.failure():
+            raise Unavailable(
+                f"the node did not become ready ({failure}): {reason}. Last log lines:\n{last_words(config)}"
+            )
+        await asyncio.sleep(daemons.poll_pause(time.monotonic() - began))
+
+
+async def _result_if_ready(config: NodeConfig) -> InitResult | None:
     from pyswarm.client import Client
     from pyswarm.objects import Node, NodeState
 
-    deadline = time.monotonic() + START_TIMEOUT
-    reason = "it does not answer"
-    while time.monotonic() < deadline:
-        try:
-            async with Client.local(config.socket, timeout=5.0) as client:
-                node = await client.get(Node, "self")
-                if node.status.state == NodeState.READY:
-                    tokens = await client.join_tokens()
-                    key = await client.unlock_key()
-                    return InitResult(config.node_id, tokens.worker, tokens.manager, tokens.addresses[0], key)
-                reason = "its agent has not registered"
-        except Locked:
-            raise
-        except PyswarmError as error:
-            reason = str(error)
-        await asyncio.sleep(0.05)
-    raise Unavailable(f"the node was not ready within {START_TIMEOUT:.0f} s: {reason}\n{last_words(config)}")
+    async with Client.local(config.socket, timeout=READY_CALL_TIMEOUT) as client:
+        if (await client.get(Node, "self")).status.state != NodeState.READY:
+            return None
+        tokens = await client.join_tokens()
+        key = await client.unlock_key()
+        return InitResult(config.node_id, tokens.worker, tokens.manager, tokens.addresses[0], key)

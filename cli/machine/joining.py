@@ -94,19 +94,19 @@ def join(options: JoinOptions) -> NodeConfig:
 
 def _wait_manages(config: NodeConfig) -> None:
     """Until this manager is one of the voters. It may be one at any moment, so that nothing is taken back here."""
-    if not daemons.wait_for(config.socket.exists, MANAGER_TIMEOUT):
+    if failure := daemons.wait_until(config, config.socket.exists, MANAGER_TIMEOUT):
         raise Unavailable(
-            f"this node has joined, but its manager has not become one of the managers within "
-            f"{MANAGER_TIMEOUT:.0f} s. It goes on trying; to give up, run `pyswarm node demote "
+            f"this node has joined, but its manager has not become a voting member ({failure}). "
+            f"It keeps trying; to stop that, run `pyswarm node demote "
             f"{config.node_id}` on another manager\n{daemons.last_words(config)}"
         )
 
 
 def _wait_registered(config: NodeConfig) -> None:
     """Until the agent has a session with a manager."""
-    if not daemons.wait_for(config.session_file.exists, REGISTER_TIMEOUT):
+    if failure := daemons.wait_until(config, config.session_file.exists, REGISTER_TIMEOUT):
         raise Unavailable(
-            f"the agent has not registered within {REGISTER_TIMEOUT:.0f} s, so this machine has not joined. "
+            f"the agent has not registered with a manager ({failure}), so this machine has not joined. "
             f"The cluster keeps a record of the attempt: remove it with `pyswarm node rm {config.node_id}`\n"
             + daemons.last_words(config)
         )

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig, tmpfs
-from pyswarm.host.daemons import delete, stop, systemd_runs, wait_for
+from pyswarm.host.daemons import delete, stop, systemd_runs, wait_until
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
 
@@ -117,8 +117,10 @@ def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:
     try:
         if not asyncio.run(_demote_self(config)):
             return config
-        if not wait_for(lambda: nodeconfig.load(config.state).role == "worker", DEMOTE_TIMEOUT):
-            raise Unavailable(f"this manager was not taken out within {DEMOTE_TIMEOUT:.0f} s")
+        if failure := wait_until(
+            config, lambda: nodeconfig.load(config.state).role == "worker", DEMOTE_TIMEOUT
+        ):
+            raise Unavailable(f"this manager was not demoted: {failure}")
     except PyswarmError as error:
         untold.append(
             f"the others still count this node as a manager ({error}): on one of them, run "

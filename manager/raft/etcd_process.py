@@ -28,6 +28,7 @@ from manager.raft.versions import Version, check_data, check_version, parse_vers
 from manager.store.etcd_client import EtcdClient
 from pyswarm.concurrency import unbroken, within
 from pyswarm.errors import Fatal, MissingProgram, Unavailable
+from pyswarm.host.deadline import IdleDeadline, any_busy
 from pyswarm.host.nodeconfig import write_private
 from pyswarm.transport.pki import KeyPair, revocation_list
 from pyswarm.transport.rpc import TLS
@@ -114,9 +115,8 @@ class EtcdProcess:
     async def wait_ready(self, timeout: float = 30.0) -> None:
         """Wait until this member knows of a leader. Raises Unavailable: too few managers are up."""
         async with self._client() as client:
-            loop = asyncio.get_running_loop()
-            deadline = loop.time() + timeout
-            while loop.time() < deadline:
+            deadline = self._deadline(timeout)
+            while not deadline.expired():
                 if await client.follows(self.config.local_endpoint):
                     return
                 await asyncio.sleep(0.05)
@@ -171,13 +171,15 @@ class EtcdProcess:
         if process is None or self._stopping:
             return
         await unbroken(_end(process))
-        deadline = asyncio.get_running_loop().time() + _RESTART_WAIT
+        deadline = self._deadline(_RESTART_WAIT)
         async with self._client() as client:
-            while asyncio.get_running_loop().time() < deadline and not self._stopping:
+            while not deadline.expired() and not self._stopping:
                 if self._process is not process and await client.status(self.config.local_endpoint, 1.0):
                     return
                 await asyncio.sleep(0.03)
-        raise Unavailable(f"etcd has not come back within {_RESTART_WAIT:g} s; its log is {self.config.log}")
+        raise Unavailable(
+            f"etcd does not answer {deadline.elapsed:.0f} s after its restart; {self._log_hint()}"
+        )
 
     def set_revoked(self, serials: Iterable[str], now: float) -> None:
         """Refuse new connections with these certificates (serial numbers, hexadecimal), and with no others.
@@ -291,10 +293,9 @@ class EtcdProcess:
         write_private(self.config.directory / "trusted.pem", trusted)
 
     async def _wait_answer(self, timeout: float) -> None:
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + timeout
+        deadline = self._deadline(timeout)
         async with self._client() as client:
-            while loop.time() < deadline:
+            while not deadline.expired():
                 if self.pid is None:
                     reason = diagnose(self._new_log(), self.config.directory)
                     if not isinstance(reason, PeersSilent):
@@ -305,7 +306,16 @@ class EtcdProcess:
                     self._note_begun(f"{status.header.member_id:x}")
                     return
                 await asyncio.sleep(0.03)
-        raise Unavailable(f"etcd did not answer within {timeout:g} s; its log is {self.config.log}")
+        raise Unavailable(f"etcd did not answer within {deadline.elapsed:.0f} s; {self._log_hint()}")
+
+    def _deadline(self, seconds: float) -> IdleDeadline:
+        """Return a time limit that does not run while etcd is working, for example replaying a long log."""
+        return IdleDeadline(seconds, lambda: any_busy([self.pid] if self.pid else []))
+
+    def _log_hint(self) -> str:
+        """Quote etcd's last line, because a failed `init` deletes the log file."""
+        last = self._new_log().strip().rpartition("\n")[2]
+        return f"its log is {self.config.log}" + (f" and ends with: {last[:500]}" if last else "")
 
     def _note_begun(self, member_id: str) -> None:
         """Remember that the data are good, and whose they are."""
@@ -353,10 +363,9 @@ class EtcdProcess:
 def _environment() -> Mapping[str, str]:
     """Settings by environment variables would override the flags. One thread of Go's does all that a manager asks of
     its etcd as fast as several, which wake each other in vain: an idle etcd uses a fifth less with one."""
-    return {
-        "GOMAXPROCS": "1",
-        **{name: value for name, value in os.environ.items() if not name.startswith("ETCD_")},
-    }
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
+    inherited.pop("NOTIFY_SOCKET", None)  # systemd accepts notifications only from the manager itself
+    return {"GOMAXPROCS": "1", **inherited}
 
 
 async def _end(process: asyncio.subprocess.Process) -> None:

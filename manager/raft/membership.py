@@ -217,13 +217,16 @@ class Membership:
         """Make room for ever, whenever the store has reached its quota: it takes no writes until then. The managers
         all do this; the one whose member (`own`, host:port) leads Raft acts."""
         while True:
+            full = False
             try:
-                if await self._is_to_make_room(own):
+                full = await self._is_to_make_room(own)
+                if full:
                     log.error("the store has reached its disk quota and takes no writes: making room")
                     await self.make_room()
                     log.warning("there is room in the store again")
             except PyswarmError as error:
-                log.warning("no room could be made in the store: %s", error)
+                step = "free space in the store" if full else "check the store's disk quota"
+                log.warning("could not %s, will retry: %s", step, error)
             await asyncio.sleep(in_step(period))
 
     async def _is_to_make_room(self, own: str) -> bool:

@@ -13,6 +13,8 @@ _FILES = (
     "node_agent/self_update/packing.py",
     "pyswarm/errors.py",
     "pyswarm/host/__init__.py",
+    "pyswarm/host/deadline.py",
+    "pyswarm/host/startup.py",
     "pyswarm/host/supervisor.py",
     "pyswarm/host/tmpfs.py",
 )

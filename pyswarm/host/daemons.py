@@ -14,10 +14,12 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pyswarm.errors import Fatal, Unavailable
-from pyswarm.host import supervisor
+from pyswarm.host import startup, supervisor
+from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig, keep_trouble
 
 STOP_TIMEOUT = 60.0
+POLL_PERIOD = 0.02
 UNITS = ("pyswarm-manager.service", "pyswarm-agent.service")
 UNIT_DIR = Path("/etc/systemd/system")
 
@@ -77,6 +79,7 @@ ExecStartPre={python} -m pyswarm.host.tmpfs {_unit_word(config.run_dir)}
 ExecStart={python} -m {supervisor.MODULES[name]} {_unit_word(config.state_dir)}
 Restart=always
 RestartSec=100ms
+TimeoutStartSec=infinity
 # Containers, their monitors and etcd's data outlive a restart of the daemon.
 KillMode={"process" if name == "agent" else "mixed"}
 # An agent that stops the containers of a machine that shuts down asks for the time that they need.
@@ -110,7 +113,7 @@ def stop(config: NodeConfig) -> None:
     if config.service_manager == "systemd":
         _remove_units([name for name in units(config) if (UNIT_DIR / name).exists()])
         return
-    deadline = time.monotonic() + STOP_TIMEOUT
+    deadline = IdleDeadline(STOP_TIMEOUT, lambda: startup.daemons_busy(config.state))
     locks = {name: config.run / f"{name}.lock" for name in ("supervisor", "agent", "manager")}
     # Whoever is left brings the others back, so none of the three may hold its lock when this is done.
     while any(map(supervisor.holder, locks.values())):
@@ -119,11 +122,13 @@ def stop(config: NodeConfig) -> None:
                 continue
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGTERM)
-            if not wait_for(lambda pid=pid: not Path(f"/proc/{pid}").exists(), 25.0):
+            if not wait_for(lambda pid=pid: deadline.expired() or not Path(f"/proc/{pid}").exists(), 25.0):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            if time.monotonic() > deadline:
-                raise Unavailable(f"the {name} (process {pid}) does not end: see {config.state / 'log'}")
+            if deadline.expired() and supervisor.holder(lock):
+                raise Unavailable(
+                    f"the {name} (process {pid}) does not stop: see {log_location(config, name)}"
+                )
 
 
 def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
@@ -144,7 +149,7 @@ def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
     if config.role == "manager":
         return
     if not wait_for(lambda: not supervisor.holder(config.run / "manager.lock"), STOP_TIMEOUT):
-        raise Unavailable(f"the manager does not end: see {config.state / 'log'}")
+        raise Unavailable(f"the manager does not stop: see {log_location(config, 'manager')}")
     for path in (config.state / "etcd", config.state / "manager", config.run / "manager", config.socket):
         delete(path)
 
@@ -154,18 +159,43 @@ def wait_for(condition: Callable[[], object], seconds: float) -> bool:
     while time.monotonic() < deadline:
         if condition():
             return True
-        time.sleep(0.02)
+        time.sleep(POLL_PERIOD)
     return bool(condition())
 
 
+def watch_startup(config: NodeConfig, seconds: float) -> startup.StartupWatch:
+    """Begin to watch this node's daemons. `seconds` is how long they may be idle without becoming ready."""
+    return startup.StartupWatch(
+        config.state, config.run, seconds, systemd=config.service_manager == "systemd"
+    )
+
+
+def wait_until(config: NodeConfig, condition: Callable[[], object], seconds: float) -> str:
+    """Wait for `condition` while the daemons make progress. Return "" once it holds, or the reason for giving up."""
+    watch = watch_startup(config, seconds)
+    began = time.monotonic()
+    while not condition():
+        if failure := watch.failure():
+            return failure
+        time.sleep(poll_pause(time.monotonic() - began))
+    return ""
+
+
+def poll_pause(waited: float) -> float:
+    """Return the seconds to sleep before the next poll. They grow, to leave a slow machine's CPU to the daemons."""
+    return min(max(POLL_PERIOD, waited / 30), 1.0)
+
+
+def log_location(config: NodeConfig, name: str) -> str:
+    """Return where a user finds a daemon's log: a command under systemd, otherwise a file."""
+    if config.service_manager == "systemd":
+        return f"`journalctl -u pyswarm-{name}`"
+    return str(config.state / "log" / f"{name}.log")
+
+
 def last_words(config: NodeConfig) -> str:
-    """The last lines of the daemons' logs."""
-    words: list[str] = []
-    for name in ("supervisor", "manager", "agent"):
-        with contextlib.suppress(OSError):
-            lines = (config.state / "log" / f"{name}.log").read_text().splitlines()[-3:]
-            words += [f"  {name}: {line}" for line in lines]
-    return "\n".join(words)
+    """Return the last lines of the daemons' logs, for an error message."""
+    return startup.recent_logs(config.state, systemd=config.service_manager == "systemd")
 
 
 def delete(path: Path) -> None:

@@ -50,6 +50,7 @@ class Daemon:
     started: float = 0.0
     backoff: float = BACKOFF_MIN
     not_before: float = 0.0
+    restarts: int = 0
     child: subprocess.Popen[bytes] | None = field(default=None, repr=False)
 
     @property
@@ -58,6 +59,12 @@ class Daemon:
 
     def start(self) -> None:
         """Adopt the daemon that holds the lock, or start one."""
+        if self.started:
+            self.restarts += 1
+        with contextlib.suppress(OSError):
+            scratch = self.run / f"{self.name}.restarts.new"
+            scratch.write_text(str(self.restarts))
+            scratch.replace(self.run / f"{self.name}.restarts")
         self.started = time.monotonic()
         adopted = holder(self.run / f"{self.name}.lock")
         if adopted:
@@ -87,6 +94,14 @@ class Daemon:
         if self.pidfd >= 0:
             with contextlib.suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self.pidfd, number)
+
+
+def restart_count(run: Path, name: str) -> int:
+    """Return how often the running supervisor has restarted a daemon, like systemd's NRestarts."""
+    try:
+        return int((run / f"{name}.restarts").read_text())
+    except (OSError, ValueError):
+        return 0
 
 
 def _spawn(module: str, state: Path, log: Path, **variables: str) -> subprocess.Popen[bytes]:

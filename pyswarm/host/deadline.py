@@ -1,0 +1,64 @@
+"""Time limits that do not expire while the awaited processes are working.
+
+A fixed limit fails a slow or overloaded machine that would have succeeded a minute later. An `IdleDeadline` counts only
+the time in which none of the processes runs, waits for a CPU or waits for a disk. Uses only the standard library.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+SAMPLE_PERIOD = 0.7
+"""Seconds between two samples. Not a divisor of the daemons' timer periods, so samples do not keep hitting those."""
+LONGEST_GAP = 10.0
+"""Seconds that one sample counts for at most. After a longer gap, the waiting process itself was held up."""
+BUSY_FACTOR = 20
+"""Processes that stay busy for this many times the limit are taken to be in an endless loop, or on a dead disk."""
+
+
+class IdleDeadline:
+    """Expires when the processes have been idle for `seconds` in total. Poll `expired` at least once a second."""
+
+    def __init__(
+        self, seconds: float, busy: Callable[[], bool], clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        """`busy` reports whether the processes are working at this moment; see `any_busy`."""
+        self._busy = busy
+        self._clock = clock
+        self._left = seconds
+        self._began = self._sampled = clock()
+        self._latest = self._began + BUSY_FACTOR * seconds
+
+    @property
+    def elapsed(self) -> float:
+        """Seconds since the wait began, busy or idle."""
+        return self._clock() - self._began
+
+    def expired(self) -> bool:
+        now = self._clock()
+        gap = now - self._sampled
+        if self._left > 0 and gap >= SAMPLE_PERIOD:
+            self._sampled = now
+            if not self._busy():
+                self._left -= min(gap, LONGEST_GAP)
+        return self._left <= 0 or now >= max(self._latest, self._began + SAMPLE_PERIOD)
+
+
+def any_busy(pids: Iterable[int]) -> bool:
+    """Return whether a thread of these processes or of their descendants is runnable or waits for a disk."""
+    return any(state in ("R", "D") for pid in pids for state in _thread_states(pid))
+
+
+def _thread_states(pid: int) -> Iterator[str]:
+    """Yield the state letter of each thread in a process tree; see proc_pid_stat(5). Threads may exit meanwhile."""
+    with suppress(OSError):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with suppress(OSError, IndexError):
+                yield (thread / "stat").read_bytes().rpartition(b")")[2].split()[0].decode()
+                for child in map(int, (thread / "children").read_text().split()):
+                    if child != os.getpid():
+                        yield from _thread_states(child)
