@@ -17,11 +17,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from node_agent.runtime.processes import readable
+from node_agent.runtime.processes import read_pid, read_text, readable
 from pyswarm.errors import Fatal, Invalid, Unavailable
+from pyswarm.host.deadline import IdleDeadline, any_busy
 
 CREATE_TIMEOUT = 120.0
-"""Seconds a creation may take on a machine that is overloaded."""
+"""Seconds that conmon and the runtime may be idle without having created the container."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,6 +64,9 @@ class Start:
         argv += ["--conmon-pidfile", str(self.monitor_pidfile), "--log-path", log]
         argv += ["--exit-dir", str(self.exits), "--socket-dir-path", str(self.sockets), "--no-sync-log"]
         argv += ["--runtime", self.runtime, f"--runtime-arg=--root={self.runtime_root}"]
+        if Path(self.runtime).name == "runc":
+            # Otherwise runc's warnings go to the container's stderr. It still prints errors there.
+            argv.append(f"--runtime-arg=--log={self.bundle / 'runc.log'}")
         if self.terminal:
             argv.append("--terminal")
         if self.stdin:
@@ -120,19 +124,19 @@ async def _answer(reader: int, request: Start) -> bytes:
     """The first line that conmon sends, b"" when it ended without one."""
     os.set_blocking(reader, False)
     data = b""
-    try:
-        async with asyncio.timeout(CREATE_TIMEOUT):
-            while b"\n" not in data:
+    deadline = IdleDeadline(CREATE_TIMEOUT, lambda: any_busy([read_pid(read_text(request.monitor_pidfile))]))
+    while b"\n" not in data:
+        if deadline.expired():
+            raise Unavailable(
+                f"conmon did not create the container of task {request.task_id} in {deadline.elapsed:.0f} seconds"
+            )
+        with suppress(TimeoutError, BlockingIOError):
+            async with asyncio.timeout(1.0):
                 await readable(reader)
-                with suppress(BlockingIOError):
-                    piece = os.read(reader, 1 << 16)
-                    if not piece:
-                        return data
-                    data += piece
-    except TimeoutError:
-        raise Unavailable(
-            f"conmon did not create the container of task {request.task_id} in {CREATE_TIMEOUT:.0f} seconds"
-        ) from None
+            piece = os.read(reader, 1 << 16)
+            if not piece:
+                return data
+            data += piece
     return data.partition(b"\n")[0]
 
 

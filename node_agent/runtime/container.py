@@ -13,7 +13,7 @@ from functools import cached_property
 from pathlib import Path
 
 from node_agent.interfaces import Exit
-from node_agent.runtime import cgroups, conmon
+from node_agent.runtime import cgroups, conmon, kernel_log
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.execs import kill_session
 from node_agent.runtime.oci_spec.context import Json
@@ -215,8 +215,17 @@ class Container:
         if not self.ended.done():
             self._end(UNKNOWN_EXIT, self._clock.now())
 
+    def oom_killed(self, *, failed: bool) -> bool:
+        """Return whether the kernel killed one of its processes for lack of memory. If it `failed` and its cgroup is
+        already gone, the kernel's log is searched."""
+        cgroup = self.record.cgroup
+        if (self.bundle / "oom").exists() or cgroups.oom_kills(self.layout, cgroup) > 0:
+            return True
+        gone = not Path(self.layout.directory(cgroup, "memory")).exists()
+        return failed and gone and kernel_log.oom_killed(cgroup, self.pid)
+
     def _end(self, code: int, finished: float) -> None:
-        oom = (self.bundle / "oom").exists() or cgroups.oom_kills(self.layout, self.record.cgroup) > 0
+        oom = self.oom_killed(failed=code != 0)
         _forget_descriptor(self.init)
         self.init = None
         self.ended.set_result(Exit(code=code, oom_killed=oom, finished_at=finished))

@@ -31,7 +31,7 @@ def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> J
     if request.privileged:
         names = [name for name in capabilities.ALL if name in held]
         process.pop("apparmorProfile", None)
-    process["capabilities"] = capability_sets(names, process["user"]["uid"])
+    process["capabilities"] = capability_sets(names)
     if request.tty and request.rows and request.cols:
         process["consoleSize"] = {"height": request.rows, "width": request.cols}
     return process

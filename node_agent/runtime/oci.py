@@ -33,8 +33,10 @@ from node_agent.runtime import (
     connections,
     exec_process,
     host,
+    kernel_log,
     runc_shortcuts,
     seccomp,
+    tmpfs_modes,
 )
 from node_agent.runtime.cgroups import CgroupLayout
 from node_agent.runtime.container import UNKNOWN_EXIT, Container, Record, write
@@ -46,6 +48,7 @@ from node_agent.runtime.processes import alive, read_text, start_time
 from node_agent.runtime.programs import OciRuntimes
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.concurrency import Background
+from pyswarm.docker import human
 from pyswarm.errors import Invalid, NotFound, Unavailable
 from pyswarm.host.nodeconfig import CgroupDriver
 from pyswarm.objects import ContainerStats, Task
@@ -118,6 +121,8 @@ class Conmon:
         if existing is not None:
             await existing.settle()
             if existing.pid and not self._never_ran(existing):
+                if runc_shortcuts.exec_fifo(self._runtimes.root, task_id).exists():
+                    tmpfs_modes.apply(existing.pid, launch.mounts)
                 return existing.pid
             await self.delete(task_id)
             self._paths.log(task_id).unlink(missing_ok=True)
@@ -176,10 +181,20 @@ class Conmon:
             keeps_stdin=spec.open_stdin and not _stdin_once(spec),
             systemd=self._systemd,
         )
-        pid = await conmon.start(request, self._runtimes.environment)
+        try:
+            pid = await conmon.start(request, self._runtimes.environment)
+        except Invalid as error:
+            limit = launch.task.spec.resources.limits.memory
+            if limit and kernel_log.oom_killed(bundle.cgroup):
+                raise Invalid(
+                    f"the memory limit of {human.binary_size(limit)} is too small to start a container: the kernel "
+                    "killed the OCI runtime for lack of memory. Raise the limit to 16 MiB or more"
+                ) from error
+            raise
         # conmon is init's parent and reaps it only to write the exit file, so the pid cannot be another's.
         write(directory / "init", f"{pid} {start_time(pid)}")
         self._adopt(task_id)
+        tmpfs_modes.apply(pid, launch.mounts)
         return pid
 
     def _never_ran(self, container: Container) -> bool:

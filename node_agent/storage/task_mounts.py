@@ -175,7 +175,10 @@ class TaskMounts:
         return own if own.exists() else None
 
     def _tmpfs(self, mount: Mount, target: str) -> BindMount:
-        options = ["nosuid", "nodev", "noexec", f"mode={(mount.tmpfs_mode or 0o1777) & _MODE_MASK:o}"]
+        """Without a mode, the tmpfs gets that of the image's directory at the target, or else 1777, as in Docker."""
+        options = ["nosuid", "nodev", "noexec"]
+        if mount.tmpfs_mode:
+            options.append(f"mode={mount.tmpfs_mode & _MODE_MASK:o}")
         if mount.tmpfs_size:
             options.append(f"size={mount.tmpfs_size}")
         options += mount.tmpfs_options

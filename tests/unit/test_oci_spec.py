@@ -131,7 +131,7 @@ def test_environment_precedence() -> None:
 def test_user_and_rights_of_a_user() -> None:
     process = config(user=(1000, 50, (50, 7, 8)))["process"]
     assert process["user"] == {"uid": 1000, "gid": 50, "additionalGids": [50, 7, 8]}
-    assert list(process["capabilities"]) == ["bounding"]
+    assert list(process["capabilities"]) == ["bounding", "effective", "permitted"]
     assert config()["process"]["capabilities"]["effective"] == sorted(
         capabilities.DEFAULT, key=capabilities.ALL.index
     )
@@ -351,7 +351,7 @@ def test_namespaces() -> None:
     assert kinds() == ["mount", "uts", "pid", "ipc", "cgroup"]
     assert kinds(layout=V1) == ["mount", "uts", "pid", "ipc"]
     assert kinds(layout=V1, cgroup_mode="private")[-1] == "cgroup"
-    assert kinds(privileged=True) == ["mount", "uts", "pid", "ipc"]
+    assert kinds(privileged=True) == ["mount", "uts", "pid", "ipc", "cgroup"]
     assert kinds(pids_mode="host", uts_mode="host", ipc_mode="host", cgroup_mode="host") == ["mount"]
     made = config(netns=Path("/ns/t1"))["linux"]["namespaces"]
     assert {"type": "network", "path": "/ns/t1"} in made

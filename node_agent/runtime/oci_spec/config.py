@@ -150,12 +150,12 @@ def _namespace(launch: Launch, kind: str) -> Json:
 
 
 def _private_cgroup(context: Context) -> bool:
-    """Docker's default: a cgroup namespace on v2, the host's on v1; privileged ones see the host's."""
+    """Docker's default: a cgroup namespace on v2, also for privileged containers, and the host's on v1."""
     mode = context.spec.cgroup_mode
     if mode == "private" and not context.cgroup.namespaces:
         raise Invalid("cgroup: this kernel has no cgroup namespaces: leave out `cgroup: private`")
     if not mode:
-        return context.cgroup.version == "v2" and context.cgroup.namespaces and not context.spec.privileged
+        return context.cgroup.version == "v2" and context.cgroup.namespaces
     return mode == "private"
 
 

@@ -24,7 +24,7 @@ def process_part(context: Context, caps: tuple[str, ...]) -> Json:
         "args": list(_arguments(context)),
         "env": list(environment(launch)),
         "cwd": spec.dir or launch.image.working_dir or "/",
-        "capabilities": capability_sets(caps, uid),
+        "capabilities": capability_sets(caps),
         "noNewPrivileges": context.security.no_new_privileges,
         "oomScoreAdj": _oom_score_adj(context),
     }
@@ -47,13 +47,14 @@ def _groups(gid: int, groups: tuple[int, ...]) -> tuple[int, ...]:
     return tuple(dict.fromkeys((gid, *groups)))
 
 
-def capability_sets(caps: Sequence[str], uid: int) -> Json:
-    """Docker's sets: none inheritable or ambient (CVE-2022-24769), and for a user other than root only the
-    bounding set, as execve(2) would leave it."""
+def capability_sets(caps: Sequence[str]) -> Json:
+    """Return Docker's sets, with none inheritable or ambient (CVE-2022-24769).
+
+    They are the same for every user. execve(2) takes them from a user other than root, except for the program's file
+    capabilities, which under no-new-privileges are granted only if they were permitted before.
+    """
     names = list(caps)
-    if uid == 0:
-        return {"bounding": names, "effective": names, "permitted": names}
-    return {"bounding": names}
+    return {"bounding": names, "effective": names, "permitted": names}
 
 
 def _arguments(context: Context) -> tuple[str, ...]:

@@ -1,0 +1,96 @@
+"""Containers behave as under Docker, whatever the machine's runc and init system do."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import struct
+from pathlib import Path
+
+import pytest
+
+from node_agent.interfaces import BindMount
+from node_agent.runtime import cgroups, oci
+from node_agent.runtime.container import Container
+from node_agent.runtime.oci import Conmon
+from pyswarm.errors import Invalid
+from pyswarm.specs import ResourceRequirements, Resources
+from tests.integration import containers
+from tests.integration.containers import Make, ended, output, run
+
+pytestmark = pytest.mark.root
+scratch, rootfs, paths = containers.scratch, containers.rootfs, containers.paths
+runtime, make = containers.runtime, containers.make
+
+
+async def shell(runtime: Conmon, make: Make, script: str, **spec) -> str:
+    return await output(runtime, make.paths, make("/bin/sh", "-c", script, **spec))
+
+
+async def test_oom_kill_is_reported_after_the_cgroup_was_removed(
+    runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """systemd removes an empty scope at once, and conmon then misses the kill."""
+    end = Container._end
+
+    def too_late(container: Container, code: int, finished: float) -> None:
+        assert cgroups.remove(container.layout, container.record.cgroup)
+        (container.bundle / "oom").unlink(missing_ok=True)
+        end(container, code, finished)
+
+    monkeypatch.setattr(Container, "_end", too_late)
+    limit = ResourceRequirements(limits=Resources(memory=16 << 20), swap=0)
+    greedy = make("/bin/dd", "if=/dev/zero", "of=/dev/null", "bs=64M", "count=1", resources=limit)
+    assert (await ended(runtime, await run(runtime, greedy))).oom_killed
+    other = make("/bin/sh", "-c", "exit 137", resources=limit)
+    assert not (await ended(runtime, await run(runtime, other))).oom_killed
+
+
+async def test_a_memory_limit_too_small_for_the_runtime_is_named(runtime: Conmon, make: Make) -> None:
+    """Which limit is too small depends on the runc, so the parent cgroup gets one that no runc can start with."""
+    parent = Path(runtime.layout.directory(make.paths.cgroup_parent, "memory"))
+    parent.mkdir()
+    tiny = str(256 << 10)
+    for name in ("memory.max", "memory.swap.max", "memory.limit_in_bytes", "memory.memsw.limit_in_bytes"):
+        if (parent / name).exists():
+            (parent / name).write_text(tiny)
+    with pytest.raises(Invalid, match=r"too small to start a container"):
+        await runtime.create(make(resources=ResourceRequirements(limits=Resources(memory=6 << 20), swap=0)))
+
+
+async def test_warnings_of_runc_stay_out_of_the_containers_log(
+    runtime: Conmon, make: Make, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    build = oci.build
+
+    def with_warning(*arguments, **named):
+        bundle = build(*arguments, **named)
+        bundle.config["linux"]["resources"]["memory"] = {"kernel": 1 << 30}  # runc warns that it ignores this
+        return bundle
+
+    monkeypatch.setattr(oci, "build", with_warning)
+    assert await shell(runtime, make, "echo hello") == "hello\n"
+
+
+async def test_tmpfs_has_the_requested_mode_or_else_the_images(runtime: Conmon, make: Make) -> None:
+    for name in ("asked", "kept"):
+        (make.rootfs / name).mkdir()
+        (make.rootfs / name).chmod(0o750)
+    mounts = (
+        BindMount(source="tmpfs", target="/asked", type="tmpfs", options=("mode=1777",)),
+        BindMount(source="tmpfs", target="/kept", type="tmpfs", options=()),
+        BindMount(source="tmpfs", target="/new", type="tmpfs", options=()),
+    )
+    modes = await shell(runtime, make, "stat -c %a /asked /kept /new", launch={"mounts": mounts})
+    assert modes.split() == ["1777", "750", "1777"]
+
+
+async def test_file_capabilities_work_for_a_user_under_no_new_privileges(runtime: Conmon, make: Make) -> None:
+    program: Path = make.rootfs / "sbin/grep"
+    shutil.copy(make.rootfs / "bin/busybox", program)
+    net_raw = 1 << 13
+    os.setxattr(program, "security.capability", struct.pack("<5I", 0x02000001, net_raw, 0, 0, 0))
+    for grep, expected in (("/sbin/grep", net_raw), ("/bin/grep", 0)):
+        user = {"user": (1000, 1000, ())}
+        launch = make(grep, "CapEff", "/proc/self/status", no_new_privileges=True, launch=user)
+        assert int((await output(runtime, make.paths, launch)).split()[1], 16) == expected
