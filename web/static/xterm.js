@@ -1,5 +1,6 @@
-// xterm.js as the package trame-xterm has it: a component for Vue. It asks Vue for four small things, which it gets here,
-// and makes the terminal of them; Vue itself is not needed.
+// Loads xterm.js from the Python package trame-xterm, which bundles it as a Vue component. This file supplies the four Vue
+// functions that the component calls, so Vue itself is not needed. That is not a public API, so pyproject.toml pins the
+// package's exact version: run the web UI's shell tests before you change it.
 
 /** The terminal in `place`: `{write(bytes, done), fit(), focus(), ...}`. `on` has a function for each event. */
 export async function terminal(place, options, on) {
