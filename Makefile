@@ -2,12 +2,12 @@
 SHELL := /bin/bash
 PYTHON ?= python3
 BIN := .venv/bin
-SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto benchmarks
+SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto benchmarks scripts
 
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-lab bench-load bench-page compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-lab bench-load bench-page compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -72,6 +72,7 @@ static: .venv/installed-dev ## The same without the tests
 	$(BIN)/pyright
 	$(BIN)/lint-imports
 	$(BIN)/python proto/generate.py --check
+	$(BIN)/python scripts/generate_docs.py --check
 
 constraints: ## Take the newest versions of all that pyswarm and its tools need, and write them down
 	rm -rf .venv
@@ -86,6 +87,9 @@ format: .venv/installed-dev ## Format the code
 
 proto: .venv/installed-dev ## Bring proto/ and the compiled messages in step with the dataclasses
 	$(BIN)/python proto/generate.py
+
+docs: .venv/installed-dev ## Regenerate the reference pages from the code
+	$(BIN)/python scripts/generate_docs.py
 
 sim: .venv/installed-dev ## Random histories of a simulated cluster (SEEDS=100000 for a long hunt)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)

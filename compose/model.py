@@ -357,57 +357,90 @@ class Deploy(Part, nullable=True):
 
 
 # ---------------------------------------------------------------------------------------------- x-pyswarm
+# `make docs` copies the docstrings of these attributes into docs/reference/x-pyswarm.md.
 
 
 class Schedule(Part, extensions=False):
     schedule = TEXT
+    """Another name for `cron`."""
     cron = TEXT
+    """A five-field cron expression, a macro such as `@daily`, or an interval such as `@every 90s`."""
     time_zone = TEXT
+    """The time zone of the expression, such as `Europe/Oslo`. Default: `UTC`."""
     concurrency = given(Enum("allow", "forbid", "replace"), "forbid")
+    """If the previous run is still active: wait for it (`forbid`), run both (`allow`) or stop it (`replace`)."""
     history = given(Int(low=0), 3)
+    """The number of runs to keep."""
     starting_deadline = SPAN
+    """How late a missed run may still start. Default: no limit."""
 
 
 class AutoscaleRule(Part, extensions=False):
     min = given(Int(low=0), 1)
+    """The lowest number of replicas."""
     max = given(Int(low=1), 10)
+    """The highest number of replicas."""
     cpu = maybe(FRACTION)
+    """The target CPU usage, relative to the reservation or else the limit."""
     memory = maybe(FRACTION)
+    """The target memory usage, relative to the reservation or else the limit."""
     metric = Enum(*AUTOSCALE_METRICS)
+    """Another metric to scale on, together with `target`."""
     target = maybe(Float(low=0))
+    """The target value of `metric` per task: bytes per second, or a number of processes for `pids`."""
     cooldown = given(Duration(), 300.0)
+    """Scaling down uses the highest replica count that was needed during this period."""
 
 
 class Pyswarm(Part, extensions=False):
     """What a cluster adds to a service."""
 
     schedule = maybe(short_or("a cron expression or a mapping", "schedule", of(Schedule)))
+    """Runs the service as a scheduled job."""
     autoscale = maybe(of(AutoscaleRule))
+    """Adjusts the number of replicas to the load."""
     volumes_per_slot = BOOL
+    """Gives each replica its own volumes (`data.1`, `data.2`) and DNS name. Default: `false`."""
     volumes_move_after = SPAN
+    """How long a slot waits for its volumes' node before it starts elsewhere with empty volumes. Default: forever."""
     rebalance = Enum("off", "gentle")
+    """Whether healthy tasks move to nodes that join or return. Default: the cluster's setting."""
     placement_strategy = Enum("spread", "binpack")
+    """Whether tasks go to the emptiest or the fullest suitable node. Default: `spread`."""
     progress_deadline = SPAN
+    """An update fails if it makes no progress for this long; `0s` disables the limit. Default: `10m`."""
     restart_max_delay = SPAN
+    """The longest delay between restarts in a crash loop. Default: `5m`."""
 
 
 class VolumeBackup(Part, extensions=False):
     to = need(TEXT)
+    """The restic repository: a directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`."""
     secret = need(TEXT)
+    """The secret that holds restic's environment variables, such as `RESTIC_PASSWORD`."""
     every = SPAN
+    """The time between backups, at least `1m`. Default: only on request."""
     keep: Shape[dict[str, int]] = Obj({span: Int(low=1) for span in KEEP}, extensions=False)
+    """How many backups to keep per period, such as `{daily: 7, weekly: 4}`. Default: all."""
 
 
 class PyswarmVolume(Part, extensions=False):
     """What a cluster adds to a volume."""
 
     per_node = maybe(BOOL)
+    """Whether each node has its own volume, instead of one volume with a home node. Default: depends on its use."""
     copies = Int(low=1)
+    """The number of nodes that hold the data, including the home node. Default: `1`."""
     every = SPAN
+    """The time between replica updates, at least `10s`. Default: `5m`."""
     before = maybe(COMMAND)
+    """Runs before each copy or backup, in a container that mounts the volume."""
     after = maybe(COMMAND)
+    """Runs in that container after the snapshot is taken."""
     failover = SPAN
+    """How long the home node must be down before the newest replica takes over, at least `30s`. Default: never."""
     backup = maybe(of(VolumeBackup))
+    """Backs the volume up with restic."""
 
 
 # ----------------------------------------------------------------------------------------------- services

@@ -1,4 +1,6 @@
-"""What all rooms share: specs, objects, errors, the contract on the wire, keys, the client."""
+"""The code that all of pyswarm shares: specs, objects, errors, the gRPC API and its client.
+
+`pyswarm.public` lists the public Python API."""
 
 from pyswarm import moved
 

@@ -1,0 +1,51 @@
+"""Declares the public Python API. docs/reference/python-api.md is generated from these tables.
+
+Other names in the packages `pyswarm` and `compose` keep working once released, but are not meant for new programs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+DATA_MODULES: Mapping[str, str] = {
+    "pyswarm.specs": "Specs: the desired state that you send, such as `ServiceSpec`",
+    "pyswarm.objects": "Objects: a spec with its id, version and status, such as `Service` and `Task`",
+    "pyswarm.api": "Requests and responses, such as `LogsRequest` and `DeployResponse`",
+    "pyswarm.errors": "Exceptions",
+}
+"""Modules whose classes are all public."""
+
+NAMES: Mapping[str, str] = {
+    "pyswarm.client.Client": "A connection to a manager",
+    "pyswarm.transport.rpc.TLS": "The certificates for a remote connection",
+    "compose.load.load_project": "Load and validate Compose files",
+    "compose.errors.ComposeErrors": "Raised for invalid Compose files, with every problem found",
+    "compose.deployment.specs_of": "Convert a loaded project to the specs of a stack",
+    "compose.deployment.planned": "Compare those specs with the cluster, as `stack plan` does",
+    "compose.deployment.request_of": "Build the request for `Client.deploy` from those specs",
+}
+"""Other public classes and functions."""
+
+CLIENT_METHODS: Mapping[str, str] = {
+    "local": "Connect through the Unix socket of the manager on this machine",
+    "close": "Close the connection; `async with` does this for you",
+    "info": "Describe the cluster and the manager",
+    "services": "List services",
+    "tasks": "List tasks",
+    "nodes": "List nodes",
+    "networks": "List networks",
+    "volumes": "List volumes",
+    "secrets": "List secrets, without their values",
+    "configs": "List configs",
+    "get": "Get an object by its class and its name, id or id prefix",
+    "create": "Create an object from a spec",
+    "update": "Replace an object's spec; raises `Conflict` if it has changed since you read it",
+    "amend": "Change a service with a function of its spec, retrying on conflicts",
+    "rollback": "Return a service to its previous spec",
+    "remove": "Remove an object",
+    "deploy": "Create or update a stack in one transaction",
+    "remove_stack": "Remove a stack",
+    "stats": "Get the resource usage of containers",
+    "events": "Stream changes to objects",
+    "logs": "Stream log lines",
+}
+"""The public methods of `Client`."""
