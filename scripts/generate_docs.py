@@ -49,17 +49,17 @@ def command_reference() -> str:
     index = [
         (f"[`{name}`](#pyswarm-{name})", escape(entry.help)) for name, entry in sorted(cli.entries.items())
     ]
-    return "\n\n".join([table(("Command", "Description"), index), *_command_sections(root, {})])
+    top_level = {cli.get_command(root, name): f"pyswarm {name}" for name in cli.entries}
+    return "\n\n".join([table(("Command", "Description"), index), *_command_sections(root, top_level)])
 
 
-def _command_sections(context: click.Context, seen: dict[click.Command, str]) -> Iterator[str]:
+def _command_sections(context: click.Context, seen: dict[click.Command | None, str]) -> Iterator[str]:
     """Yield the section of a command and those of its subcommands. A command with two names is described once."""
     command, path = context.command, context.command_path
     yield f"{'##' if path.count(' ') < 2 else '###'} {path}"
-    if command in seen:
+    if seen.setdefault(command, path) != path:
         yield f"The same as [`{seen[command]}`](#{seen[command].replace(' ', '-')})."
         return
-    seen[command] = path
     for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
         if paragraph.startswith("\b"):  # click's mark for preformatted text
             yield f"```text\n{paragraph[1:].strip(chr(10))}\n```"

@@ -19,11 +19,12 @@ SOURCES = sorted(
     for d in ("cli", "web", "engine_api", "manager", "node_agent", "compose", "pyswarm")
     for p in (ROOT / d).rglob("*.py")
 )
-PAGES = sorted([ROOT / "README.md", ROOT / "CHANGELOG.md", *(ROOT / "docs").rglob("*.md")])
+PAGES = sorted([*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")])
 QUOTED = re.compile(r"[`']pyswarm ((?:[^`']|'[^`']*'(?=.*`))*)[`']")
 BEGINNING = re.compile(r"[`']pyswarm ")
 """Of what a module must hold for any of its strings to match `QUOTED`: reading all as Python takes seconds."""
-LINE = re.compile(r"^(?: {4}|\s*\$ )(?:sudo )?pyswarm (.+)$", re.MULTILINE)
+SHELL_BLOCK = re.compile(r"```(?:sh|console)\n(.*?)```", re.DOTALL)
+LINE = re.compile(r"^ *(?:\$ )?(?:sudo )?pyswarm (.+)$", re.MULTILINE)
 
 
 def texts(source: Path) -> Iterator[str]:
@@ -94,7 +95,7 @@ def test_messages(source: Path) -> None:
 @pytest.mark.parametrize("page", PAGES, ids=lambda p: p.name)
 def test_documents(page: Path) -> None:
     text = page.read_text()
-    named = {*QUOTED.findall(text), *LINE.findall(text)}
+    named = {*QUOTED.findall(text), *LINE.findall("".join(SHELL_BLOCK.findall(text)).replace("\\\n", ""))}
     problems = [problem for each in sorted(named) if (problem := wrong(_words(each)))]
     assert problems == []
 

@@ -1,0 +1,72 @@
+"""Runs the quickstart from "Create a cluster" to its end, and the programs on the Python API page, as a reader would.
+
+Only the directories and ports are changed, so that the test can share its machine with other clusters."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.cluster import Cluster
+from tests.e2e.test_demo import init_flags
+from tests.e2e.test_examples import free_port
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root, pytest.mark.timeout(600)]
+
+DOCS = Path(__file__).parents[2] / "docs"
+BLOCK = re.compile(r"(?:Save this as `(\S+)`:\n\n)?```(\w+)\n(.*?)```", re.DOTALL)
+
+
+def script(markdown: str) -> Iterator[str]:
+    """Yield shell code for each block: save a file, run commands, or run them and look for the output that is shown."""
+    for file, language, text in BLOCK.findall(markdown):
+        if file:
+            yield f"printf %s {shlex.quote(text)} > {file}"
+        elif language == "python":
+            yield f"python -c {shlex.quote(text)}"
+        elif language == "console":
+            for line in text.splitlines():
+                if line.startswith("$ "):
+                    yield f"output=$({line[2:]})"
+                elif line != "...":
+                    yield f'grep -qxF -- {shlex.quote(line)} <<< "$output"'
+        else:
+            assert language == "sh", f"the test cannot run a block of {language}"
+            yield text
+
+
+def test_every_command_works(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path / "node")
+    cluster.directory.mkdir()
+    guide = (DOCS / "getting-started" / "quickstart.md").read_text().split("\n## Create a cluster\n")[1]
+    steps, clean_up = guide.split("\n## Clean up\n")
+    programs = (DOCS / "reference" / "python-api.md").read_text().replace("/run/pyswarm", str(cluster.run))
+    code = "\n".join(script(steps.replace("8000", str(free_port())) + programs + clean_up))
+    try:
+        done = subprocess.run(
+            ["bash", "-euxc", code.replace("pyswarm init\n", f"pyswarm init {init_flags(cluster)}\n")],
+            cwd=tmp_path,
+            env={
+                **cluster.environment,
+                "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+            },
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+            timeout=500,
+        )
+        print(done.stdout)
+        assert done.returncode == 0, done.stdout[-3000:]
+        assert "update service hello_web" in done.stdout
+        assert cluster.cli("service", "ls", "-q") == ""
+    finally:
+        cluster.leave()
