@@ -23,7 +23,9 @@ from pyswarm.api import InfoResponse
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status import health
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
+from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import copied_at, failing
 
 _SWARM = "container_label_com_docker_swarm_"
@@ -73,12 +75,14 @@ class Figures:
     networks: int = 0
     secrets: int = 0
     configs: int = 0
+    now: float = 0.0
 
 
 def families(figures: Figures) -> Iterator[Metric]:
     """Every metric, in the order in which it is written."""
     yield from _cluster(figures)
     yield from _services(figures)
+    yield from _service_health(figures)
     yield from _volumes(figures)
     yield from _containers(figures)
     yield from _limits(figures)
@@ -149,11 +153,32 @@ def _services(figures: Figures) -> Iterator[Metric]:
     yield running
 
 
+def _service_health(figures: Figures) -> Iterator[Metric]:
+    """Report each service's health as `pyswarm why` judges it."""
+    metric = GaugeMetricFamily(
+        "pyswarm_service_unhealthy",
+        "Whether the service is failing or blocked; the reason label has the reason code",
+        labels=("service_name", "reason"),
+    )
+    known = Known({each.id: each for each in figures.nodes}, {each.id: each for each in figures.services})
+    tasks: dict[str, list[Task]] = {}
+    for task in figures.tasks:
+        tasks.setdefault(task.service_id, []).append(task)
+    for service in figures.services:
+        own = tasks.get(service.id, [])
+        found = health.of_service(service, own, health.progress_of(service, own, figures.now, known), known)
+        unhealthy = found.level == "unhealthy"
+        metric.add_metric(
+            (service.spec.name, found.reasons[0].code if unhealthy and found.reasons else ""), unhealthy
+        )
+    yield metric
+
+
 def _volumes(figures: Figures) -> Iterator[Metric]:
     """Of the copies and the backups that volumes are to have."""
     labels = ("volume", "kind")
     failed = GaugeMetricFamily(
-        "pyswarm_volume_failing", "Whether the last one came to nothing", labels=labels
+        "pyswarm_volume_failing", "Whether the volume's most recent copy or backup failed", labels=labels
     )
     newest = GaugeMetricFamily(
         "pyswarm_volume_saved_time_seconds",
@@ -301,6 +326,7 @@ def exposition(figures: Figures) -> bytes:
 async def metrics(call: Call) -> web.Response:
     client = call.client
     figures = Figures(
+        now=call.backend.clock.now(),
         info=await client.info(),
         nodes=await client.nodes(),
         services=await client.services(),

@@ -19,10 +19,8 @@ from pyswarm.client import Client, unbox
 from pyswarm.clock import Clock
 from pyswarm.concurrency import Background, run_concurrently
 from pyswarm.errors import PyswarmError
-from pyswarm.objects import KINDS, Node, NodeState, Object, Service, Task, Volume, kind_of
-from pyswarm.status import diagnosis
-from pyswarm.status.convergence.progress import Progress, assess
-from pyswarm.status.tasks import WENT_WRONG
+from pyswarm.objects import KINDS, Node, Object, Service, Task, Volume, kind_of
+from pyswarm.status import diagnosis, health
 from pyswarm.status.up_to_date import Known
 from web.serialize import brief
 
@@ -39,7 +37,6 @@ LINGER = 5.0
 INVITED = 60.0
 """Seconds for which they are followed for somebody who was given the page's address just now."""
 
-_FAILED = tuple(state.name.lower() for state in WENT_WRONG)
 
 Ref = tuple[str, str]
 """Kind and id."""
@@ -299,9 +296,7 @@ class Watch:
 
     def _of_node(self, node: Node, tasks: Sequence[Task]) -> Said:
         answer = diagnosis.node(node, self._cluster(tasks))
-        ready = node.status.state == NodeState.READY
-        mild = ready and not any(each.severe for each in node.description.findings)
-        return Said(None, None if answer.well else answer, going=mild)
+        return Said(None, None if answer.well else answer, going=answer.health.level == "warning")
 
     def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
         known = Known(
@@ -314,7 +309,7 @@ class Watch:
     def _of_service(self, service: Service) -> Said:
         tasks = tuple(self._tasks.get(service.id, {}).values())
         cluster = self._cluster(tasks)
-        progress = assess(service, tasks, cluster.now, cluster.known)
+        progress = health.progress_of(service, tasks, cluster.now, cluster.known)
         answer = diagnosis.judged(service, tasks, progress, cluster)
         lagging = [
             {"name": each.name, "state": each.state, "reason": each.reason, "task": each.task_id}
@@ -329,7 +324,7 @@ class Watch:
             "lagging": lagging,
             "notes": list(progress.notes),
         }
-        return Said(shown, None if answer.well else answer, going=_is_going(progress))
+        return Said(shown, None if answer.well else answer, going=answer.health.level == "converging")
 
 
 def _found(event: EventMessage) -> Sequence[Object]:
@@ -337,15 +332,6 @@ def _found(event: EventMessage) -> Sequence[Object]:
     if event.found is None:
         return (unbox(event.object),)
     return tuple(obj for kind in KINDS for obj in getattr(event.found, f"{kind}s", ()))
-
-
-def _is_going(progress: Progress) -> bool:
-    """Whether a service is on its way to what it is to be, and nothing speaks against its getting there: what waits for
-    another service does not."""
-    return progress.verdict == "going" and not any(
-        each.needs in ("place", "deploy") or each.state in _FAILED or each.troubled
-        for each in progress.lagging
-    )
 
 
 def _told(said: Said | None) -> dict[str, Any] | None:

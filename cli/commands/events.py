@@ -15,6 +15,7 @@ from pyswarm.api import EventMessage
 from pyswarm.clock import rfc3339, rfc3339_nanos
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import moment
+from pyswarm.status.reasons import task_error
 from pyswarm.status.volume_state import copied_at, failing, on_its_way
 
 if TYPE_CHECKING:
@@ -50,6 +51,8 @@ def told(event: EventMessage) -> dict[str, str]:
     if task is not None:
         status = task.status
         found |= {"state": status.state.name.lower(), "node": task.node_id, "error": status.err}
+        if error := task_error(status):
+            found["reason"] = error.code
         if status.exit_code is not None:
             found["exitCode"] = str(status.exit_code)
     return {key: value for key, value in found.items() if value}

@@ -29,7 +29,9 @@ from cli.parsing import values
 from engine_api import structs
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
-from pyswarm.status.pending_reasons import way_out
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -159,8 +161,10 @@ async def _staying(client: Client, node: Node) -> Sequence[str]:
             )
             continue
         host = node.description.hostname
-        text = f"waiting for node {host}, which holds the volume {volume.spec.name}: drained"
-        told.append(f"{service.spec.name} is {text}: {way_out(text)}")
+        waiting = reason(
+            Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DRAINED), node=host, volume=volume.spec.name
+        )
+        told.append(f"{service.spec.name} is {waiting}. {advice(waiting)}")
     return told
 
 

@@ -29,7 +29,9 @@ from engine_api import structs
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Invalid
 from pyswarm.objects import Service, TaskState
-from pyswarm.status.pending_reasons import way_out
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import task_error
+from pyswarm.status.wording import advice
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -111,9 +113,11 @@ async def show_tasks(
     )
     click.echo(formatted(shown, rows.TASKS, format, quiet), nl=False)
     if not (quiet or format):
-        waiting = [task for task in tasks if task.desired_state <= TaskState.RUNNING]
-        for hint in dict.fromkeys(filter(None, (way_out(task.status.err) for task in waiting))):
-            warn(f"What waits for its volume: {hint}.")
+        errors = filter(None, (task_error(t.status) for t in tasks if t.desired_state <= TaskState.RUNNING))
+        for hint in dict.fromkeys(
+            advice(each) for each in errors if each.code == Code.WAITING_FOR_VOLUME_NODE
+        ):
+            warn(f"A task is waiting for its volume. {hint}")
 
 
 @service.command()

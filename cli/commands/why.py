@@ -1,4 +1,4 @@
-"""`pyswarm why`: what is the matter with a service, a task, a node or a stack, since when, and what to do."""
+"""`pyswarm why`: explain what is wrong with an object, for how long, and what to do."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     "names", nargs=-1, metavar="[SERVICE|TASK|NODE|VOLUME|STACK]...", shell_complete=complete("service")
 )
 def why(names: tuple[str, ...]) -> int:
-    """Tell what is wrong with a service, task, node, volume or stack, since when, and what to do.
+    """Explain what is wrong with a service, task, node, volume or stack, for how long, and what to do.
 
-    Without a name: with all of them. The exit code is 1 where something is wrong."""
+    Without a name, check the whole cluster. The exit code is 1 if anything is unhealthy."""
     app = current_app()
 
     async def ask(client: Client) -> list[Answer]:
@@ -54,7 +54,7 @@ async def _look(client: Client, now: float) -> Cluster:
 
 
 async def _of(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
-    """What to say of the thing of that name: a stack, a service, a node, a task or a volume, in this order."""
+    """Diagnose the stack, service, node, task or volume with this name, looking in that order."""
     if any(each.spec.labels.get(STACK_LABEL) == name for each in cluster.known.services.values()):
         return diagnosis.stack(name, cluster)
     with suppress(NotFound):
@@ -79,7 +79,7 @@ async def _show(client: Client, answer: Answer) -> None:
         click.echo(paragraph(text, "  ", "  "))
     lines = await last_lines(client, answer.log_of) if answer.log_of else []
     if lines:
-        click.echo("  Its last words:")
+        click.echo("  Last log lines:")
         click.echo("\n".join(f"    {line}" for line in lines[-5:]))
     for text in answer.todo:
         click.echo(paragraph(text, "  > ", "    "))

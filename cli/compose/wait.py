@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from cli.app import warn
 from cli.compose.session import Scope, say
@@ -16,7 +16,7 @@ from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, alive
 from pyswarm.remote import node_client
 from pyswarm.status.convergence.deadline import STANDSTILL
-from pyswarm.status.pending_reasons import steady, waits_for
+from pyswarm.status.pending_reasons import change_key, pending_reason, waits_for
 from pyswarm.status.restarts import fails_each_time
 from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.status.up_to_date import up_to_date
@@ -37,6 +37,8 @@ class Standing:
     waiting: tuple[str, ...]
     """Why the others are not there yet, a line each."""
     failed: tuple[str, ...] = ()
+    keys: Mapping[str, object] = field(default_factory=dict[str, object])
+    """For lines of `waiting` that may contain a countdown: a value that changes only when the reason does."""
 
 
 def standing(
@@ -53,6 +55,7 @@ def standing(
     done: list[Container] = []
     waiting: list[str] = []
     failed: list[str] = []
+    keys: dict[str, object] = {}
     for service in services:
         mine = [c for c in of_service(service, tasks) if up_to_date(service, c.task)]
         for each in mine:
@@ -68,6 +71,11 @@ def standing(
                 done.append(each)
             else:
                 waiting.append(_why(each, now))
+                keys[waiting[-1]] = (
+                    each.name,
+                    each.task.status.state,
+                    change_key(pending_reason(each.task, now)),
+                )
         waiting += [f"{service.spec.name}: no container yet"] * max(0, wants(service) - len(mine))
         leaving = [t for t in tasks if t.service_id == service.id and t.desired_state == TaskState.REMOVE]
         waiting += [
@@ -75,7 +83,7 @@ def standing(
             for each in containers([service], leaving)
             if alive(each.task.status.state)
         ]
-    return Standing(tuple(done), tuple(waiting), tuple(failed))
+    return Standing(tuple(done), tuple(waiting), tuple(failed), keys)
 
 
 def _problem(each: Container, healthy: bool) -> str:
@@ -184,9 +192,9 @@ def hopeless(tasks: Sequence[Task], now: float) -> str:
     for task in sorted(tasks, key=age_order):
         slots.setdefault(slot_key(task), []).append(task)
     if any(fits_nowhere(slot[-1]) for slot in slots.values()):
-        return "there is no place for:"
+        return "no node can run these containers:"
     if any(fails_each_time(slot[-1], slot[-2] if len(slot) > 1 else None, now) for slot in slots.values()):
-        return "what is left fails whenever it is started:"
+        return "these containers fail on every start:"
     return ""
 
 
@@ -220,7 +228,7 @@ async def until_started(
     what is left has fitted nowhere for a while, or fails each time. `before` (see `standing_before`) is given by who
     makes containers."""
     former = unhealthy_task_ids(scope.tasks)
-    told: set[str] = set()
+    told: set[object] = set()
     patience = moved = asyncio.get_running_loop().time()
     patience += PATIENCE
     try:
@@ -250,8 +258,8 @@ async def until_started(
                 elif timeout is None and asyncio.get_running_loop().time() - moved >= STANDSTILL:
                     raise NotStarted("\n".join((reason, *found.waiting)))
                 if asyncio.get_running_loop().time() >= patience:
-                    for line in [each for each in found.waiting if steady(each) not in told]:
-                        told.add(steady(line))
+                    for line in [each for each in found.waiting if found.keys.get(each, each) not in told]:
+                        told.add(found.keys.get(line, line))
                         warn(f"waiting for {line}")
                 await scope.news()
     except TimeoutError:

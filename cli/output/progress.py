@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TextIO
 from pyswarm.clock import Clock
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.convergence.wait import MOST_REASONS, Wait, converged, last_words, reason_of
-from pyswarm.status.pending_reasons import steady
+from pyswarm.status.pending_reasons import change_key
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -45,11 +45,11 @@ class _View:
 
 
 class _Lines(_View):
-    """A line for each change of a service; that a restart is a second nearer is none."""
+    """Prints a line whenever a service changes, but not for each tick of a restart countdown."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
-        self._said: dict[str, str] = {}
+        self._printed: dict[str, object] = {}
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         del waiting
@@ -57,8 +57,10 @@ class _Lines(_View):
             text = f"{each.name}: {each.running}/{each.desired} {each.verb}"
             reasons = "; ".join(reason_of(lag) for lag in each.lagging[:MOST_REASONS])
             text += f" ({reasons})" if reasons else ""
-            if self._said.get(each.name) != steady(text):
-                self._said[each.name] = steady(text)
+            lagging = [(lag.name, lag.state, change_key(lag.cause)) for lag in each.lagging[:MOST_REASONS]]
+            key = (each.running, each.desired, each.verb, lagging)
+            if self._printed.get(each.name) != key:
+                self._printed[each.name] = key
                 print(text, file=self._out, flush=True)
 
     def finish(self, found: Sequence[Progress]) -> None:

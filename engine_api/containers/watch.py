@@ -13,6 +13,8 @@ from pyswarm.api import EventMessage
 from pyswarm.client import Client
 from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Service, Task, TaskState, TaskStatus, terminal
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import last_made
 
 PATIENCE = 10.0
@@ -91,6 +93,8 @@ async def started(client: Client, service: Service, former: Task | None) -> Task
                 return task
             if terminal(status.state) or (status.state == TaskState.PENDING and status.err):
                 reason = _PLACE.sub("", status.err)
-                kind = BadCommand if 'exec: "' in reason else NotStarted
+                error = task_error(status)
+                bad_command = error and error.code in (Code.COMMAND_NOT_FOUND, Code.COMMAND_NOT_EXECUTABLE)
+                kind = BadCommand if bad_command else NotStarted
                 raise kind(reason or f"the container ended before it was started: {status.message}")
     raise NotStarted("the container was removed before it was started")

@@ -149,9 +149,14 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
     spec = with_login(resolved(tx.view, spec), service)
     if force:
         spec = replace(spec, task=replace(spec.task, force_update=service.spec.task.force_update + 1))
-    if spec == service.spec:
+    if spec != service.spec:
+        return _respecified(tx, service, spec)
+    if service.update_status is None or service.update_status.state != "rollback_completed":
         return service
-    return _respecified(tx, service, spec)
+    # The user now asks for the spec that the rollback restored. This deploy must not fail for the previous one.
+    accepted = replace(service, update_status=None)
+    tx.put(accepted)
+    return accepted
 
 
 def _respecified(

@@ -29,11 +29,11 @@ async def run(runtime: RuntimePort, task_id: str, hook: Hook, where: str, timeou
                 else:
                     output = (output + data)[-lifecycle.OUTPUT_LIMIT :]
     except TimeoutError:
-        return f"task: {where} took longer than {timeout:g} s"
+        return f"{where} took longer than {timeout:g} s"
     except (PyswarmError, OSError) as error:
-        return f"task: {where}: {error}"
+        return f"{where}: {error}"
     said = " ".join(output.decode(errors="replace").split())[:200]
-    return f"task: {where} exited {code}: {said}" if code else ""
+    return f"{where} exited {code}: {said}" if code else ""
 
 
 async def _no_input() -> AsyncIterator[ExecInput]:

@@ -87,7 +87,7 @@ class VolumeFreezer:
         for task in tasks if command else ():
             with suppress(NotFound):
                 if error := await self._worker.hook(task, Hook(command=tuple(command)), where):
-                    raise Invalid(error.removeprefix("task: "))
+                    raise Invalid(error)
                 return
 
     @asynccontextmanager

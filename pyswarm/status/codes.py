@@ -47,6 +47,11 @@ class Code(StrEnum):
     WAITING_FOR_DEPENDENCIES = auto()
     DEPENDENCY_UNMET = auto()
     DEPENDENCY_NOT_DEPLOYED = auto()
+    RESTART_DELAY = auto()
+    IN_PROGRESS = auto()
+    STOPPING = auto()
+    WAITING_FOR_PREVIOUS_TASK = auto()
+    PREVIOUS_TASK_FAILED = auto()
 
     # Why a task failed.
     EXITED = auto()
@@ -65,6 +70,12 @@ class Code(StrEnum):
     AGENT_ERROR = auto()
     NODE_REMOVED = auto()
     NODE_DOWN_TOO_LONG = auto()
+    STOPPED = auto()
+    EVICTED = auto()
+
+    # Why a service or job has failed.
+    NOT_RESTARTED = auto()
+    LAST_RUN_FAILED = auto()
 
     # The state of an update, and its causes.
     UPDATING = auto()
@@ -97,3 +108,4 @@ class Code(StrEnum):
     SHUTTING_DOWN = auto()
     SHUT_DOWN = auto()
     LEFT_CLUSTER = auto()
+    MANAGER_UNREACHABLE = auto()

@@ -1,6 +1,7 @@
-"""What is the matter with a service, a task, a node, a volume or a stack, in a few sentences. Pure.
+"""Explain the health of a service, task, node, volume or stack in a few sentences, for `why` and the web UI.
 
-An answer says what is wrong and since when, what was tried, and what to do, and names the task whose log tells more.
+`pyswarm.status.health` decides what is healthy. An answer adds for how long, what was tried, what to do, and which
+task's log has the details.
 """
 
 from __future__ import annotations
@@ -10,41 +11,50 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from pyswarm.docker import human
-from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, terminal, volume_name
+from pyswarm.objects import Node, NodeState, Service, Task, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.convergence.progress import Progress, assess
-from pyswarm.status.pending_reasons import advice, way_out, why_ended
-from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, by_slot, lost
+from pyswarm.status import health
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.health import Health
+from pyswarm.status.pending_reasons import end_reason
+from pyswarm.status.reasons import task_error
+from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, lost
 from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import copied_at, failing, on_its_way
+from pyswarm.status.volume_state import copied_at, failures, on_its_way
+from pyswarm.status.wording import advice
 
 RECENT = 3600.0
-"""Seconds for which a service that runs well again is asked after what ended before."""
+"""Seconds for which past failures of a healthy service are still mentioned."""
+_HEALTHY = Health("healthy")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """What there is to say of one thing."""
+    """The diagnosis of one object."""
 
     about: str
     well: bool
+    """Whether the object is healthy."""
     said: tuple[str, ...]
-    """Sentences, the most important one first."""
+    """Sentences, the most important first."""
     todo: tuple[str, ...] = ()
+    """Advice."""
     log_of: str = ""
-    """Id of the task whose last lines tell more; "" for none."""
+    """The id of the task whose last log lines have the details; "" for none."""
     of_data: tuple[str, ...] = ()
-    """Those of the sentences that tell which copy of a volume is gone on from."""
+    """The sentences of `said` that describe a volume failover."""
+    health: Health = _HEALTHY
 
     @property
     def summary(self) -> str:
-        """For where there is little room: the first two sentences, and what becomes of data."""
+        """Return a short form: the first two sentences, and any about a volume failover."""
         return " ".join(text for place, text in enumerate(self.said) if place < 2 or text in self.of_data)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
-    """What is known at one moment."""
+    """A snapshot of the cluster."""
 
     known: Known
     tasks: Sequence[Task]
@@ -53,10 +63,23 @@ class Cluster:
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
-        return node.description.hostname if node is not None else "a node that is gone"
+        return node.description.hostname if node is not None else "a removed node"
 
     def ago(self, moment: float) -> str:
         return human.ago(moment, self.now).lower()
+
+
+def _duration(seconds: float) -> str:
+    return human.duration(seconds).lower()
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+def _sentence(text: object) -> str:
+    text = str(text).rstrip(".")
+    return f"{text[:1].upper()}{text[1:]}."
 
 
 # ---------------------------------------------------------------------------------------------- services
@@ -64,174 +87,137 @@ class Cluster:
 
 def service(found: Service, cluster: Cluster) -> Answer:
     tasks = [task for task in cluster.tasks if task.service_id == found.id]
-    return judged(found, tasks, assess(found, tasks, cluster.now, cluster.known), cluster)
+    return judged(found, tasks, health.progress_of(found, tasks, cluster.now, cluster.known), cluster)
 
 
 def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: Cluster) -> Answer:
-    """The same, by who has its tasks and its progress already."""
-    name = found.spec.name
-    failures = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
-    last = failures[0] if failures else None
+    """Like `service`, for a caller that already has the service's tasks and `health.progress_of` it."""
+    name, state = found.spec.name, health.of_service(found, tasks, progress, cluster.known)
+    failed = sorted((t for t in tasks if t.status.state in WENT_WRONG), key=lambda t: -t.status.timestamp)
+    last = failed[0] if failed else None
     volumes = _volumes_of(found, tasks, cluster)
     data = tuple(text for each in volumes for text in _failover(each, cluster))
-    if progress.verdict == "stable":
-        said = (_well(progress, cluster), *_scar(failures, cluster), *data)
-        return Answer(about=name, well=True, said=said, of_data=data)
-    trouble = " ".join([progress.why, *(each.reason for each in progress.lagging)])
-    said = [
-        _short_of(progress, tasks, cluster),
-        *_reasons(progress),
+    notice = (f"Its last update failed and was undone: {state.notice}.",) if state.notice else ()
+    if state.healthy:
+        said = (_healthy(found, progress, cluster), *notice, *_recent_failures(failed, cluster), *data)
+        return Answer(about=name, well=True, said=said, of_data=data, health=state)
+    said = (
+        *_shortfall(found, progress, state, cluster),
         *data,
-        *_failures(failures, tasks, cluster),
-    ]
-    said += _update(found)
-    held = next((each.reason for each in progress.lagging if way_out(each.reason)), "")
-    todo = [
-        advice(held or f"{trouble} {last.status.err if last else ''}", name),
-        *_waiting(progress),
-        *(_from_backup(each, cluster) for each in volumes),
-        "" if held else _back(found),
-    ]
+        *_attempts(failed, tasks, cluster),
+        *_update(found, progress),
+        *notice,
+    )
+    waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
+    todo = (
+        advice(*state.reasons, task_error(last.status) if last else None, name=name),
+        _dependency_advice(state),
+        *(_restore_advice(each, cluster) for each in volumes),
+        "" if waits_for_volume else _rollback_advice(found),
+    )
     return Answer(
         about=name,
         well=False,
-        said=tuple(said),
-        todo=tuple(filter(None, todo))
-        or (f"Wait a moment; pyswarm service ps {name} shows how it goes on.",),
+        said=said,
+        todo=tuple(filter(None, todo)) or (f"Follow its progress with `pyswarm service ps {name}`.",),
         log_of=last.id if last is not None and last.status.container_id else "",
         of_data=data,
+        health=state,
     )
 
 
-def _well(progress: Progress, cluster: Cluster) -> str:
+def _healthy(found: Service, progress: Progress, cluster: Cluster) -> str:
     if progress.desired == 0:
-        return "It is well: it has nothing to run now."
-    since = f", the youngest for {_span(cluster.now - progress.since)}" if progress.since else ""
-    return f"It is well: {progress.running} of {progress.desired} {progress.verb}{since}."
-
-
-def _span(seconds: float) -> str:
-    return human.duration(seconds).lower()
-
-
-def _tasks(count: int) -> str:
-    return "1 task" if count == 1 else f"{count} tasks"
-
-
-def _scar(failures: Sequence[Task], cluster: Cluster) -> Iterable[str]:
-    recent = [task for task in failures if cluster.now - task.status.timestamp < RECENT]
-    if recent:
-        last = recent[0]
-        yield (
-            f"{_tasks(len(recent))} of it failed within the last hour and came back, the last one "
-            f"{cluster.ago(last.status.timestamp)} on {cluster.host(last.node_id)}: {_why(last)}."
+        idle = (
+            "waiting for its next scheduled run" if found.spec.cron is not None else "no tasks are requested"
         )
+        return f"Healthy: {idle}."
+    since = f", the newest for {_duration(cluster.now - progress.since)}" if progress.since else ""
+    return f"Healthy: {progress.running} of {progress.desired} {progress.verb}{since}."
 
 
-def _short_of(progress: Progress, tasks: Sequence[Task], cluster: Cluster) -> str:
-    since = _since(tasks, cluster)
-    lasting = f", for {_span(cluster.now - since)}" if since else ""
-    return f"{progress.running} of {progress.desired} {progress.verb}{lasting}."
+def _recent_failures(failed: Sequence[Task], cluster: Cluster) -> Iterable[str]:
+    if recent := [task for task in failed if cluster.now - task.status.timestamp < RECENT]:
+        yield f"{_count(len(recent), 'task')} failed in the last hour, most recently {_failure(recent[0], cluster)}"
 
 
-def _since(tasks: Iterable[Task], cluster: Cluster) -> float:
-    """Since when a slot is without a running task: the longest; 0 for none."""
-    empty: list[float] = []
-    for group in by_slot(tasks):
-        nodes = [cluster.known.node(t.node_id) for t in group if t.status.state == TaskState.RUNNING]
-        if not all(each is not None and lost(each) for each in nodes):
-            continue
-        ran = [t.status.finished_at or t.status.timestamp for t in group if t.status.running_since]
-        ran += [each.status.since for each in nodes if each is not None]
-        empty.append(max(ran) if ran else min(task.meta.created_at for task in group))
-    return min(empty, default=0.0)
+def _failure(task: Task, cluster: Cluster) -> str:
+    when, why = cluster.ago(task.status.timestamp), end_reason(task).text.rstrip(".")
+    return f"{when} on {cluster.host(task.node_id)}: {why}."
 
 
-def _reasons(progress: Progress) -> Iterable[str]:
-    """One sentence a reason, however many tasks have it."""
+def _shortfall(found: Service, progress: Progress, state: Health, cluster: Cluster) -> Iterable[str]:
+    """Describe what is missing and for how long, then give one sentence per reason, however many tasks share it."""
+    lasting = f", for {_duration(cluster.now - state.since)}" if state.since else ""
+    if found.spec.cron is not None:
+        yield f"The scheduled job is failing{lasting}."
+        yield from map(_sentence, state.reasons)
+        return
+    yield f"{progress.running} of {progress.desired} {progress.verb}{lasting}."
     by_reason: dict[str, list[str]] = {}
     for each in progress.lagging:
         if each.reason:
             by_reason.setdefault(each.reason, []).append(each.name)
     if progress.why and not by_reason:
         yield f"{progress.why}."
-    for reason, names in by_reason.items():
+    for text, names in by_reason.items():
         more = f" and {len(names) - 3} more" if len(names) > 3 else ""
-        yield f"{', '.join(names[:3])}{more}: {reason}."
+        yield f"{', '.join(names[:3])}{more}: {text}."
 
 
-def _failures(failures: Sequence[Task], tasks: Sequence[Task], cluster: Cluster) -> Iterable[str]:
-    """What was tried: the tasks that came and failed, and when the next one comes."""
-    if not failures:
-        return
-    last = failures[0]
-    count = max(len(failures), *(task.backoff for task in tasks))  # the history has the last ones alone
-    times = "once" if count == 1 else f"{count} times"
-    yield (
-        f"It was tried {times}, the last time {cluster.ago(last.status.timestamp)} on {cluster.host(last.node_id)}: "
-        f"{_why(last)}."
-    )
-    if last.not_before > cluster.now:
-        yield f"The next try comes in {_span(last.not_before - cluster.now)}."
+def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Cluster) -> Iterable[str]:
+    if failed:
+        count = max(len(failed), *(task.backoff for task in tasks))  # the history keeps only the latest tasks
+        yield f"It failed {'once' if count == 1 else f'{count} times'}, most recently {_failure(failed[0], cluster)}"
 
 
-def _why(task: Task) -> str:
-    return why_ended(task).rstrip(".")
-
-
-def _update(found: Service) -> Iterable[str]:
+def _update(found: Service, progress: Progress) -> Iterable[str]:
     status = found.update_status
-    if status is not None and status.state in (*PAUSED_UPDATE, "rollback_completed", "rollback_started"):
-        message = f": {status.message}" if status.message else ""
-        yield f"Its update: {status.state.replace('_', ' ')}{message}."
+    reported = bool(progress.why) and not any(each.reason for each in progress.lagging)
+    if status is not None and status.state in (*PAUSED_UPDATE, "rollback_started") and not reported:
+        yield _sentence(status.message or status.state.replace("_", " "))
 
 
-def _waiting(progress: Progress) -> Iterable[str]:
-    """Whom to ask about next, where a task waits for another service."""
-    for each in progress.lagging:
-        if each.needs == "service":
-            other = each.reason.removeprefix("waiting for ").split(" ")[0]
-            yield f"Look at {other} first: pyswarm why {other}."
-            return
-
-
-def _back(found: Service) -> str:
-    """The way back, where the present version is the one that does not run."""
-    status = found.update_status
-    if found.previous_spec is None or status is None or "rollback" in status.state:
+def _dependency_advice(state: Health) -> str:
+    unmet = next(filter(None, (each.find(Code.DEPENDENCY_UNMET) for each in state.reasons)), None)
+    if unmet is None:
         return ""
-    return f"Or go back to the version before: pyswarm service rollback {found.spec.name}."
+    return f"Check {unmet.argument('service')} first: `pyswarm why {unmet.argument('service')}`."
+
+
+def can_roll_back(found: Service) -> bool:
+    """Return whether the service was updated, and could go back to its previous version."""
+    status = found.update_status
+    return found.previous_spec is not None and status is not None and not status.state.startswith("rollback")
+
+
+def _rollback_advice(found: Service) -> str:
+    if not can_roll_back(found):
+        return ""
+    return f"To return to the previous version, run `pyswarm service rollback {found.spec.name}`."
 
 
 # ---------------------------------------------------------------------------------------------- tasks
 
 
 def task(found: Task, cluster: Cluster) -> Answer:
-    name = f"{found.service_name}.{found.slot or cluster.host(found.node_id)}"
-    status, node = found.status, cluster.known.node(found.node_id)
-    if node is not None and node.status.state == NodeState.DOWN and not terminal(status.state):
-        said = (
-            f"Its node {cluster.host(found.node_id)} is down, for {_span(cluster.now - node.status.since)}."
-        )
+    name, status = f"{found.service_name}.{found.slot or cluster.host(found.node_id)}", found.status
+    host, state = cluster.host(found.node_id), health.of_task(found, cluster.known.node(found.node_id))
+    why = state.reasons[0] if state.reasons else None
+    if why is not None and why.code == Code.NODE_DOWN:
+        said = f"Its node {host} has been down for {_duration(cluster.now - state.since)}."
         return Answer(
-            about=name, well=False, said=(said,), todo=(f"pyswarm why {cluster.host(found.node_id)}",)
+            about=name, well=False, said=(said,), todo=(f"Run `pyswarm why {host}`.",), health=state
         )
-    where = f" on {cluster.host(found.node_id)}" if found.node_id else ""
-    state = f"It is {status.state.name.lower()}{where}, for {_span(cluster.now - status.timestamp)}"
-    reason = found.waiting_for or status.err
-    well = (
-        not reason
-        and status.health != "unhealthy"
-        and status.state in (TaskState.RUNNING, TaskState.COMPLETE)
-    )
-    if found.desired_state > TaskState.RUNNING and terminal(status.state) and not reason:
-        return Answer(about=name, well=True, said=(f"{state}: it was stopped on purpose.",))
+    said = f"{status.state.name.capitalize()}{f' on {host}' if found.node_id else ''}"
+    said += f", for {_duration(cluster.now - (state.since or status.timestamp))}"
     return Answer(
         about=name,
-        well=well,
-        said=(f"{state}{f': {reason}' if reason else ''}.",),
-        todo=() if well else tuple(filter(None, (advice(reason, found.service_name),))),
-        log_of=found.id if not well and status.container_id else "",
+        well=state.healthy,
+        said=(f"{said}: {why}." if why else f"{said}.",),
+        todo=tuple(filter(None, (advice(why, name=found.service_name),))),
+        log_of=found.id if not state.healthy and status.container_id else "",
+        health=state,
     )
 
 
@@ -239,80 +225,97 @@ def task(found: Task, cluster: Cluster) -> Answer:
 
 
 def node(found: Node, cluster: Cluster) -> Answer:
-    name, status = found.description.hostname, found.status
-    mine = [t for t in cluster.tasks if t.node_id == found.id and not terminal(t.status.state)]
+    name, status, state = found.description.hostname, found.status, health.of_node(found)
+    tasks = [t for t in cluster.tasks if t.node_id == found.id and not terminal(t.status.state)]
     namesakes = sum(each.description.hostname == name for each in cluster.known.nodes.values())
     ref = found.id if namesakes > 1 else name
     said: list[str] = []
     todo: list[str] = []
     if status.state != NodeState.READY:
         why = f": {status.message}" if status.message else ""
-        said.append(f"It is {status.state.name.lower()}, for {_span(cluster.now - status.since)}{why}.")
-        todo.append(f"On it: pyswarm start, pyswarm doctor. Lost for good: pyswarm node rm --force {ref}.")
-    manager = found.manager_status
-    if manager is not None and manager.reachability == "unreachable":
-        said.append("The other managers cannot reach its manager.")
+        said.append(f"{status.state.name.capitalize()} for {_duration(cluster.now - status.since)}{why}.")
+        todo.append(
+            f"Run `pyswarm start` and `pyswarm doctor` on {name}. "
+            f"If it is gone permanently, run `pyswarm node rm --force {ref}`."
+        )
+    said += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
     for finding in found.description.findings:
-        said.append(f"{finding.text[:1].upper()}{finding.text[1:]}.")
+        said.append(_sentence(finding.text))
         todo.append(finding.remedy)
-    well = not said
     if found.spec.availability != "active":
-        said.append(f"It takes no tasks: its availability is {found.spec.availability}.")
-        todo.append(f"pyswarm node update --availability active {ref}")
-    said.append(f"{'It is well: ' if well else ''}{_tasks(len(mine))} on it.")
-    return Answer(about=name, well=well, said=tuple(said), todo=tuple(todo))
+        said.append(f"It takes no new tasks: its availability is {found.spec.availability}.")
+        todo.append(f"To use it again, run `pyswarm node update --availability active {ref}`.")
+    said.append(f"{'Healthy: it' if state.healthy else 'It'} has {_count(len(tasks), 'task')}.")
+    return Answer(
+        about=name, well=state.healthy, said=tuple(said), todo=tuple(filter(None, todo)), health=state
+    )
 
 
 # ---------------------------------------------------------------------------------------------- stacks
 
 
 def stack(name: str, cluster: Cluster) -> list[Answer]:
-    """The services that are not well, those that others wait for first; one answer where all are."""
-    mine = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
-    answers = [service(each, cluster) for each in mine]
+    """Return the stack's services and volumes that need attention. Those that only wait for others come last."""
+    services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
+    answers = [service(each, cluster) for each in services]
     answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
-    ill = [answer for answer in answers if not answer.well]
-    if not ill:
-        return [Answer(about=name, well=True, said=("It is well: all of its services are.",))]
-    return sorted(ill, key=lambda answer: (any("waiting for" in text for text in answer.said), answer.about))
+    answers.sort(key=lambda answer: (_waits_for_others(answer), answer.about))
+    return _noteworthy(answers, Answer(about=name, well=True, said=("All services are healthy.",)))
+
+
+def _waits_for_others(answer: Answer) -> bool:
+    return any(each.find(Code.WAITING_FOR_DEPENDENCIES) for each in answer.health.reasons)
 
 
 def everything(cluster: Cluster) -> list[Answer]:
-    """What is not well, nodes first; one answer where all is."""
+    """Return all objects that need attention, nodes first."""
     answers = [node(each, cluster) for each in cluster.known.nodes.values()]
     answers += [service(each, cluster) for each in cluster.known.services.values()]
     answers += [volume(each, cluster) for each in cluster.volumes]
-    ill = [answer for answer in answers if not answer.well]
-    return ill or [Answer(about="the cluster", well=True, said=("It is well: all nodes and services are.",))]
+    return _noteworthy(
+        answers, Answer(about="cluster", well=True, said=("All nodes and services are healthy.",))
+    )
+
+
+def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
+    """Return the unhealthy answers, or else `all_healthy`, followed by the healthy ones that have a notice."""
+    notices = [each for each in answers if each.well and each.health.notice is not None]
+    return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
 
 
 # ---------------------------------------------------------------------------------------------- volumes
 
 
 def volume(found: Volume, cluster: Cluster) -> Answer:
-    """It is not well while what is to keep its data fails. Of a lost home its services tell, which wait for it."""
-    name, failed = found.spec.name, failing(found)
-    said = [f"Its {what} has failed: {why}." for what, why in failed.items()]
+    name, failed, state = found.spec.name, failures(found), health.of_volume(found)
+    home_lost = lost(cluster.known.node(found.node_id))
+    said = [f"Its last {kind} failed: {why}." for kind, why in failed.items()]
     if found.node_id:
-        down = ", which does not answer" if lost(cluster.known.node(found.node_id)) else ""
-        said.append(f"Its data are on {cluster.host(found.node_id)}{down}.")
+        said.append(
+            f"Its data is on {cluster.host(found.node_id)}{', which is unreachable' if home_lost else ''}."
+        )
     if found.move is not None:
-        said.append(f"It is {on_its_way(found)} to {cluster.host(found.move.to)}: {found.move.phase}.")
-    for what, moment in (("copy", copied_at(found)), ("backup", found.backups.at)):
-        if moment and not (what == "copy" and lost(cluster.known.node(found.node_id))):
-            said.append(f"Its newest {what} is of {cluster.ago(moment)}.")
+        elapsed = _duration(cluster.now - found.move.since)
+        said.append(
+            f"It has been {on_its_way(found)} to {cluster.host(found.move.to)} for {elapsed}: {found.move.phase}."
+        )
+    for kind, moment in (("copy", copied_at(found)), ("backup", found.backups.at)):
+        if moment and not (kind == "copy" and home_lost):
+            said.append(f"Its newest {kind} is from {cluster.ago(moment)}.")
     data = tuple(_failover(found, cluster))
     said += data
-    ways = {
-        "backup": f"pyswarm volume backup {name} starts another one.",
-        "copy": "It is tried again within a minute; pyswarm doctor --all tells what the nodes lack.",
+    retry = {
+        "backup": f"To try again, run `pyswarm volume backup {name}`.",
+        "copy": "The copy is retried within a minute. Check the nodes with `pyswarm doctor --all`.",
     }
     return Answer(
         about=name,
-        well=not failed,
-        said=tuple(said) or ("It has no home: each node has its own, or nobody has written to it.",),
-        todo=tuple(filter(None, (*(ways[what] for what in failed), _from_backup(found, cluster)))),
+        well=state.healthy,
+        said=tuple(said)
+        or ("It has no home node: either each node has its own, or no task has written to it.",),
+        todo=tuple(filter(None, (*(retry[kind] for kind in failed), _restore_advice(found, cluster)))),
         of_data=data,
+        health=state,
     )
 
 
@@ -322,21 +325,25 @@ def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list
 
 
 def _failover(found: Volume, cluster: Cluster) -> Iterable[str]:
-    """How old the data are that a service goes on from when their node is lost."""
+    """Describe the age of the data that a service restarts from, or has restarted from, after losing its node."""
     name, home = found.spec.name, cluster.known.node(found.node_id)
     if found.copies and lost(home):
-        when = "when somebody says so"
+        when = "Automatic failover is off"
         if home is not None and found.spec.failover is not None:
             left = home.status.since + found.spec.failover - cluster.now
-            when = f"in {_span(left)}" if left > 0 else "when its node takes tasks"
-        yield f"The volume {name} has a copy of {cluster.ago(copied_at(found))}, which takes over {when}."
+            when = (
+                f"Failover starts in {_duration(left)}"
+                if left > 0
+                else "Failover waits for a node with a copy"
+            )
+        yield f"The volume {name} has a copy from {cluster.ago(copied_at(found))}. {when}."
     elif found.started_from:
         moment = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(found.started_from))
-        yield f"The volume {name} went on from a copy of {moment}, without what its former node wrote later."
+        yield f"The volume {name} failed over to a copy from {moment}. It lacks later writes on its previous node."
 
 
-def _from_backup(found: Volume, cluster: Cluster) -> str:
+def _restore_advice(found: Volume, cluster: Cluster) -> str:
     if not (found.node_id and found.backups.at and lost(cluster.known.node(found.node_id))):
         return ""
     age = cluster.ago(found.backups.at)
-    return f"`pyswarm volume restore --node NODE {found.spec.name}` brings its backup of {age}."
+    return f"`pyswarm volume restore --node NODE {found.spec.name}` restores its backup from {age}."

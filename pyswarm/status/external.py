@@ -12,8 +12,8 @@ from pyswarm.status.codes import Code
 
 _DISK_FULL = "no space left on device"
 _DENIED = re.compile(r"unauthorized|authentication required|(?<!permission )denied")
-_EXEC = re.compile(r'exec: ".*?": (?P<error>.*)', re.DOTALL)
-"""How runc reports a command that it cannot run: Go's `exec.Error`."""
+_EXEC = re.compile(r'(exec: ".*?": |executable file )(?P<error>.*)', re.DOTALL)
+"""How runc (Go's `exec.Error`) and crun report a command that they cannot run."""
 
 
 def pull_error(output: str) -> Code:

@@ -78,7 +78,7 @@ _TASK_ERRORS: _Patterns = (
         Code.UNHEALTHY,
         r"task: unhealthy container(?: \(probe exited (?P<exit_code>-?\d+)\))?(?:: (?P<output>.*))?",
     ),
-    (Code.HOOK_FAILED, r"(?P<detail>task: post_start\[.*)"),
+    (Code.HOOK_FAILED, r"task: (?P<detail>post_start\[.*)"),
     (Code.PORT_IN_USE, r"(?P<detail>port \S+ of this node is in use by .*)"),
 )
 _NO_NODE = re.compile(r"no suitable node(?: \((?:\d+ nodes?: (?P<refusals>.*)|.*)\))?", re.DOTALL)
@@ -98,6 +98,10 @@ def task_error(text: str) -> Reason:
     return _made(
         external.pull_error(text) if _PULL.match(text) else external.start_error(text), text, detail=text
     )
+
+
+def without_countdown(text: str) -> str:
+    return re.sub(r"(?<=restarts in )\d+ s", "", text)
 
 
 _DEPENDENCIES: _Patterns = (

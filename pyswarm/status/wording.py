@@ -45,6 +45,12 @@ def _no_suitable_node(fields: Fields) -> str:
     return f"no suitable node ({total} {'node' if total == 1 else 'nodes'}: {listed})"
 
 
+def _restart_delay(fields: Fields) -> str:
+    failures = f", after {fields['failures']} failures in a row" if fields["failures"] else ""
+    cause = f" ({fields['cause']})" if fields["cause"] else ""
+    return f"restarts in {fields['countdown']} s{failures}{cause}"
+
+
 def _copies_missing(fields: Fields) -> str:
     verb = "is" if fields["count"] == "1" else "are"
     return f"{fields['count']} of its copies {verb} missing: no other node can take its services"
@@ -92,11 +98,16 @@ TEXT: dict[str, Template] = {
     Code.WAITING_FOR_DEPENDENCIES: "waiting for {causes}",  # 0.2.0
     Code.DEPENDENCY_UNMET: "{service} ({condition})",
     Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",  # 0.2.0
+    Code.RESTART_DELAY: _restart_delay,
+    Code.IN_PROGRESS: "{step}",
+    Code.STOPPING: "being stopped",
+    Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",
+    Code.PREVIOUS_TASK_FAILED: "the previous task failed: {cause}",
     # Tasks that failed.
     Code.EXITED: "task: non-zero exit ({exit_code})",  # Docker
     Code.OOM_KILLED: "task: non-zero exit ({exit_code}): OOM killed",  # Docker
     Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),
-    Code.HOOK_FAILED: "{detail}",
+    Code.HOOK_FAILED: "task: {detail}",
     Code.IMAGE_UNAVAILABLE: "{detail}",
     Code.REGISTRY_DENIED: "{detail}",
     Code.COMMAND_NOT_FOUND: "{detail}",
@@ -109,6 +120,11 @@ TEXT: dict[str, Template] = {
     Code.AGENT_ERROR: "agent error in step {step}: {detail}",
     Code.NODE_REMOVED: "its node was removed",
     Code.NODE_DOWN_TOO_LONG: "its node has been down for 24 hours",
+    Code.STOPPED: lambda fields: fields["message"] or f"exit code {fields['exit_code']}",
+    Code.EVICTED: "it was removed from its node, and its restart policy allows no replacement",
+    # Services and jobs.
+    Code.NOT_RESTARTED: "{task}: {cause}",
+    Code.LAST_RUN_FAILED: "the last run failed: {cause}",
     # Updates.
     Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker, 0.2.0
     Code.UPDATE_COMPLETED: "update completed",  # Docker
@@ -138,6 +154,7 @@ TEXT: dict[str, Template] = {
     Code.SHUTTING_DOWN: "its machine is shutting down",
     Code.SHUT_DOWN: "its machine was shut down",
     Code.LEFT_CLUSTER: "it has left the swarm",
+    Code.MANAGER_UNREACHABLE: "the other managers cannot reach its manager",
 }
 
 _NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED)
@@ -215,6 +232,7 @@ ADVICE: Mapping[str, Template] = {
     Code.NODE_DOWN: _START_NODES,
     Code.NODE_DISCONNECTED: _START_NODES,
     Code.NODE_NOT_READY: _START_NODES,
+    Code.DEPENDENCY_NOT_DEPLOYED: "Deploy {service}, or remove it from `depends_on`.",
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,

@@ -344,7 +344,7 @@ def test_a_crash_loop_backs_off_and_says_so(cluster: Cluster) -> None:
     ]
     for number, wait in enumerate(waits[:3]):
         assert wait >= 0.3 * 2**number, waits
-    held = re.compile(r"restarts in \d+ s, after \d crashes in a row")
+    held = re.compile(r"restarts in \d+ s, after \d failures in a row")
 
     def said() -> str:
         shown = cluster.cli("service", "ps", "--no-trunc", "crash")

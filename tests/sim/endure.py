@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 
 from pyswarm.objects import NodeState, Service, Task, TaskState, alive
 from pyswarm.specs import Dependency
+from pyswarm.status.codes import Code
 from pyswarm.status.convergence.deadline import ProgressDeadline
 from pyswarm.status.convergence.progress import assess
 from pyswarm.status.up_to_date import Known
@@ -199,7 +200,8 @@ def _updated(service: Service, tasks: Sequence[Task], world: World) -> None:
         return
     state, message = (status.state, status.message) if status is not None else ("", "")
     require(state not in ("updating", "rollback_started"), f"{name} is still {state}: {message}")
-    if "paused" in state and "no progress" not in message:
+    stalled = status is not None and status.reason is not None and status.reason.find(Code.NO_PROGRESS)
+    if "paused" in state and not stalled:
         return
     served = {slot_of(t) for t in tasks if live(t) and running(t)}
     if "paused" in state and any(

@@ -619,7 +619,7 @@ def _service_converged(service: Service, tasks: list[Task], world: World) -> Non
 
 
 def no_room(task: Task) -> bool:
-    return task.status.state <= TaskState.PENDING and bool(task.status.err)
+    return task.status.state <= TaskState.PENDING and task.status.reason is not None
 
 
 def check_job(service: Service, tasks: list[Task], world: World) -> None:

@@ -785,7 +785,7 @@ def test_a_job_restarts_on_failure_unless_told_otherwise(
 
 @pytest.mark.parametrize(
     ("crashes", "text"),
-    [(0, '"restarts in 5 s"'), (1, '"restarts in 5 s"'), (4, '"restarts in 5 s, after 4 crashes in a row"')],
+    [(0, '"restarts in 5 s"'), (1, '"restarts in 5 s"'), (4, '"restarts in 5 s, after 4 failures in a row"')],
 )
 def test_ps_says_how_long_a_crash_loop_is_held_back(crashes: int, text: str) -> None:
     status = TaskStatus(state=TaskState.READY)

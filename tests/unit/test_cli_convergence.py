@@ -144,7 +144,7 @@ def test_a_crash_loop_says_why() -> None:
         task(2, FAILED, TaskState.SHUTDOWN, age=5, err="exit 1"),
     ]
     found = assess(service(), tasks, 100.0)
-    assert found.lagging[0].reason == "the task before it failed: exit 1"
+    assert found.lagging[0].reason == "the previous task failed: exit 1"
     assert found.failing_task == "t25"
 
 
@@ -173,7 +173,7 @@ def test_where_nothing_is_redrawn_a_countdown_is_one_line() -> None:
     tasks = [task(1, RUNNING), task(2, TaskState.READY, not_before=110.0, backoff=3)]
     for now in (100.0, 101.0, 102.0):
         view.show([assess(service(), tasks, now)], 0.0)
-    assert out.getvalue() == "web: 1/2 running (web.2: ready: restarts in 10 s, after 3 crashes in a row)\n"
+    assert out.getvalue() == "web: 1/2 running (web.2: ready: restarts in 10 s, after 3 failures in a row)\n"
 
 
 def test_tasks_of_the_old_spec_do_not_count() -> None:
@@ -220,7 +220,7 @@ def test_updates() -> None:
     assert during("paused").verdict == "failed"
     assert during("paused").why == "service paused: why"
     stuck = service(update_status=UpdateStatus(state="paused", message="why"), previous_spec=service().spec)
-    assert "`pyswarm service rollback web` brings back" in assess(stuck, tasks, 100.0).why
+    assert "`pyswarm service rollback web` restores" in assess(stuck, tasks, 100.0).why
     assert during("rollback_started").verdict == "going"
     assert during("rollback_completed").verdict == "failed"
     assert during("rollback_completed").why == "service rolled back: why"
@@ -284,7 +284,7 @@ def test_a_dead_node_holds_nobody_up() -> None:
     new, old = task(0, RUNNING, node="n1"), task(0, RUNNING, TaskState.SHUTDOWN, node="n2", age=9)
     found = assess(everywhere, [new, old], 100.0, moved("n2", NodeState.DOWN))
     assert verdict(found) == ("stable", 1, 1)
-    assert found.notes == ("n2 is down: it follows when the node is back",)
+    assert found.notes == ("n2 is down: its task is updated when the node is back",)
     assert assess(everywhere, [new, old], 100.0).verdict == "going"
     surplus = task(3, RUNNING, TaskState.REMOVE, node="n2")
     tasks = [task(1, RUNNING), task(2, RUNNING), surplus]
@@ -298,7 +298,7 @@ def test_a_paused_node_keeps_its_copy_of_a_global_service() -> None:
     tasks = [task(0, RUNNING, node="n1", of=changed, version=2), task(0, RUNNING, node="n2", age=9)]
     found = assess(changed, tasks, 100.0, moved("n2", availability="pause"))
     assert verdict(found) == ("stable", 2, 2)
-    assert found.notes == ("n2 is paused: what runs there stays as it is",)
+    assert found.notes == ("n2 is paused: its task is left unchanged",)
     assert assess(changed, tasks, 100.0).verdict == "going"
 
 

@@ -51,8 +51,8 @@ def test_a_service_that_runs_is_well_and_tells_of_what_it_survived() -> None:
     found = explained(task(1, RUNNING, node="n1", running_since=100.0), failed)
     assert found.well
     assert found.said == (
-        "It is well: 1 of 1 running, the youngest for about a minute.",
-        "1 task of it failed within the last hour and came back, the last one about a minute ago on n2: boom.",
+        "Healthy: 1 of 1 running, the newest for about a minute.",
+        "1 task failed in the last hour, most recently about a minute ago on n2: boom.",
     )
 
 
@@ -73,17 +73,17 @@ def test_a_crash_loop_names_its_log_and_the_next_try() -> None:
     found = explained(task(1, TaskState.READY, not_before=170.0), *failed)
     assert not found.well
     assert found.said[0] == "0 of 1 running, for about a minute."
-    assert "tried 2 times, the last time 20 seconds ago on n1: task: non-zero exit (3)" in " ".join(
+    assert "failed 2 times, most recently 20 seconds ago on n1: task: non-zero exit (3)" in " ".join(
         found.said
     )
     assert found.log_of == failed[0].id
-    assert found.todo == ("Its log tells more: pyswarm logs web.",)
+    assert found.todo == ("Check its logs with `pyswarm logs web`.",)
 
 
 def test_who_waits_says_for_whom() -> None:
     found = explained(task(1, TaskState.READY, waiting_for="waiting for db (healthy)"))
     assert found.said[1] == "web.1: waiting for db (healthy)."
-    assert found.todo == ("Look at db first: pyswarm why db.",)
+    assert found.todo == ("Check db first: `pyswarm why db`.",)
 
 
 def test_a_place_is_no_service_to_look_at() -> None:
@@ -97,17 +97,17 @@ def test_a_place_is_no_service_to_look_at() -> None:
     )
     found = explained(task(1, RUNNING), of=updated)
     assert found.said[1] == "web.1: waiting for a place: no suitable node (1 node: 1 drained)."
-    assert not any("Look at" in each for each in found.todo)
+    assert not any("pyswarm why" in each for each in found.todo)
 
 
 @pytest.mark.parametrize(
     ("trouble", "way"),
     [
         ("no suitable node (2 nodes: 2 insufficient memory)", "reservations"),
-        ("no suitable node (1 node: 1 not matching node.labels.disk==ssd)", "--label-add disk=ssd"),
+        ("no suitable node (1 node: 1 not matching node.labels.disk==ssd)", "placement constraint"),
         ("no suitable node (1 node: 1 drained)", "--availability active"),
         ("no suitable node (1 node: 1 unwell (disk))", "pyswarm doctor --all"),
-        ("cannot pull image x: manifest unknown", "tag included"),
+        ("cannot pull image x: manifest unknown", "image name and tag"),
         ("task: non-zero exit (137): OOM killed", "limits.memory"),
         ("task: unhealthy container (probe exited 127): x", "not in the image"),
         ("nobody knows", ""),
@@ -121,10 +121,10 @@ def test_each_trouble_has_its_way_out(trouble: str, way: str) -> None:
 
 def test_nodes() -> None:
     well = diagnosis.node(NODES["n1"], cluster([task(1, RUNNING, node="n1")]))
-    assert (well.well, well.said) == (True, ("It is well: 1 task on it.",))
+    assert (well.well, well.said) == (True, ("Healthy: it has 1 task.",))
     down = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0, message="no heartbeat"))
     found = diagnosis.node(down, cluster())
-    assert found.said[0] == "It is down, for about a minute: no heartbeat."
+    assert found.said[0] == "Down for about a minute: no heartbeat."
     finding = Finding(check="disk", text="the disk is full", remedy="pyswarm system prune", severe=True)
     full = replace(NODES["n1"], description=replace(NODES["n1"].description, findings=(finding,)))
     found = diagnosis.node(full, cluster())
@@ -133,10 +133,10 @@ def test_nodes() -> None:
 
 def test_tasks() -> None:
     found = diagnosis.task(task(1, COMPLETE, node="n1", timestamp=100.0), cluster())
-    assert (found.well, found.said) == (True, ("It is complete on n1, for about a minute.",))
+    assert (found.well, found.said) == (True, ("Complete on n1, for about a minute.",))
     lost = replace(NODES["n1"], status=NodeStatus(state=NodeState.DOWN, since=100.0))
     found = diagnosis.task(task(1, RUNNING, node="n1"), cluster(n1=lost))
-    assert (found.well, found.todo) == (False, ("pyswarm why n1",))
+    assert (found.well, found.todo) == (False, ("Run `pyswarm why n1`.",))
 
 
 def test_a_stack_tells_of_what_is_not_well_alone() -> None:
@@ -171,7 +171,7 @@ def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -
     tasks = [task(1, RUNNING, TaskState.SHUTDOWN, age=50, node="n1"), task(1, TaskState.PENDING)]
     assert diagnosis.service(db, replace(cluster(tasks, db, n1=down), volumes=[data])).said == (
         "0 of 1 running, for 30 seconds.",
-        "The volume data has a copy of 45 seconds ago, which takes over in 20 seconds.",
+        "The volume data has a copy from 45 seconds ago. Failover starts in 20 seconds.",
     )
     held = [tasks[0], task(1, TaskState.PENDING, err="no suitable node"), task(1, FAILED, age=90, err="boom")]
     found = diagnosis.service(db, replace(cluster(held, db, n1=down), volumes=[data]))
@@ -179,19 +179,19 @@ def test_a_service_tells_since_when_its_home_is_lost_and_how_old_the_copy_is() -
     saved = replace(cluster(tasks, db, n1=down), volumes=[replace(data, backups=VolumeBackups(at=110.0))])
     assert "volume restore --node NODE data" in diagnosis.service(db, saved).todo[-1]
     after = replace(cluster([task(1, RUNNING)], db), volumes=[replace(data, copies=(), started_from=115.0)])
-    assert "went on from a copy of 1970-01-01 00:01:55" in diagnosis.service(db, after).said[-1]
+    assert "failed over to a copy from 1970-01-01 00:01:55" in diagnosis.service(db, after).said[-1]
 
 
 def test_tries_are_counted_beyond_the_history() -> None:
     found = explained(
         replace(task(1, TaskState.READY), backoff=5), task(1, FAILED, TaskState.SHUTDOWN, age=9)
     )
-    assert "tried 5 times" in " ".join(found.said)
+    assert "failed 5 times" in " ".join(found.said)
 
 
 def test_what_was_to_run_once_has_completed() -> None:
     once = replace(ONE, spec=replace(ONE.spec, task=TaskSpec(restart=RestartPolicy(condition="none"))))
-    assert explained(task(1, COMPLETE), of=once).said == ("It is well: 1 of 1 completed.",)
+    assert explained(task(1, COMPLETE), of=once).said == ("Healthy: 1 of 1 completed.",)
 
 
 def test_one_of_two_nodes_with_a_name_is_called_by_its_id() -> None:

@@ -32,12 +32,13 @@ from pyswarm.specs import (
     TaskSpec,
     VolumeSpec,
 )
+from pyswarm.status import health
+from pyswarm.status.up_to_date import Known
 from tests.unit.test_cli_convergence import assess
 from tests.unit.test_cli_convergence import service as slot_service
 from tests.unit.test_cli_convergence import task as slot_task
 from tests.unit.web_page import page_over
 from web import state
-from web.watch import _is_going
 
 NODE = Node(
     id="n1",
@@ -236,4 +237,6 @@ async def test_networks_secrets_and_configs_come_and_go(tmp_path):
     ],
 )
 def test_a_service_is_on_its_way_unless_something_went_wrong_whatever_things_are_called(tasks, going):
-    assert _is_going(assess(slot_service(ServiceMode(replicas=1)), tasks, 160.0)) is going
+    service = slot_service(ServiceMode(replicas=1))
+    found = health.of_service(service, tasks, assess(service, tasks, 160.0), Known())
+    assert found.level == ("converging" if going else "unhealthy")

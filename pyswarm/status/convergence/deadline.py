@@ -1,7 +1,7 @@
-"""When to stop waiting for services that do not get there; pure.
+"""Decide when a command stops waiting for services that do not converge.
 
-The managers try for ever, a command does not: it ends when what is left fits nowhere or fails each time, and when
-nothing has got further for as long as the services' `progress_deadline` allows.
+The managers retry forever, but a command does not. It stops when the remaining tasks cannot be placed or fail on every
+start, or when nothing has progressed for the services' `progress_deadline`.
 """
 
 from __future__ import annotations
@@ -15,40 +15,39 @@ from pyswarm.status.convergence.progress import Progress, monitor
 from pyswarm.status.tasks import updating
 
 STANDSTILL = 30.0
-"""Seconds for which something may fit nowhere with nothing else on its way: nodes come and go, and tasks stop."""
+"""Seconds to wait while tasks are blocked and nothing else is happening: a node may join, or a task may stop."""
 DEADLINE = 600.0
-"""Seconds without progress, for services that do not say."""
+"""The default `progress_deadline`, in seconds."""
 FITS_NOWHERE = (
-    "What is left fits nowhere. It starts as soon as there is a place for it: make one (another node, a label, smaller "
-    "reservations), ask for fewer replicas, or go back with `pyswarm service rollback`."
+    "No node can run the remaining tasks. They start as soon as one can. Add a node or a label, reserve fewer "
+    "resources, run fewer replicas, or run `pyswarm service rollback`."
 )
 NOT_THERE = (
-    "What is left waits for a service that nobody has deployed. It starts as soon as that is there: deploy it, or take "
-    "it out of `depends_on`."
+    "The remaining tasks wait for a service that is not deployed. Deploy it, or remove it from `depends_on`."
 )
 FAILS = (
-    "What is left fails whenever it is started. The managers go on trying, ever more rarely: put right what is named "
-    "above and deploy again, or go back with `pyswarm service rollback`."
+    "The remaining tasks fail on every start. The managers keep retrying with increasing delays. Fix the errors above "
+    "and deploy again, or run `pyswarm service rollback`."
 )
-NO_PROGRESS = "Nothing has got further for {:g} s. The managers go on trying; `--timeout` waits longer."
+NO_PROGRESS = "No progress for {:g} s. The managers keep trying; use `--timeout` to wait longer."
 
 
 @dataclass(slots=True)
 class ProgressDeadline:
-    """Follows what is waited for, from `began` on."""
+    """Tracks the progress of the awaited services, starting at `began`."""
 
     began: float
     _best: dict[str, tuple[int, int]] = field(default_factory=dict[str, tuple[int, int]])
     _further: float = field(init=False)
-    """When something last got further than ever."""
+    """When a service last made progress beyond its previous best."""
     _moving: float = field(init=False)
-    """When something was last on its way."""
+    """When a task or an update was last able to proceed by itself."""
 
     def __post_init__(self) -> None:
         self._further = self._moving = self.began
 
     def over(self, found: Sequence[Progress], services: Iterable[Service], now: float) -> str:
-        """Why it is of no use to wait any longer, and what to do; "" while it may be."""
+        """Return why to stop waiting, with advice; "" to keep waiting."""
         going = {each.name: each for each in found if each.verdict == "going"}
         mine = [service for service in services if service.spec.name in going]
         if not going or any(_moves(going[service.spec.name], service, now) for service in mine):
@@ -71,20 +70,20 @@ class ProgressDeadline:
 
 
 def _standstill(going: Iterable[Progress]) -> str:
-    """What somebody has to do before anything gets on; "" if that may happen by itself."""
+    """Return what the user must do to unblock the services; "" if they can proceed by themselves."""
     needs = {lag.needs for each in going for lag in each.lagging}
     reasons = {"place": FITS_NOWHERE, "deploy": NOT_THERE, "repair": FAILS}
     return next((reason for need, reason in reasons.items() if need in needs), "")
 
 
 def _moves(each: Progress, service: Service, now: float) -> bool:
-    """Whether something of the service gets on by itself: a task on its way, or an update between two of them."""
+    """Return whether the service proceeds by itself: a task is starting, or an update is between two batches."""
     pause = update_config(service.spec.update).delay + monitor(service)
     return any(lag.needs == "" for lag in each.lagging) or (updating(service) and now - each.since < pause)
 
 
 def _deadline(service: Service) -> float:
-    """Seconds without progress after which a service is not waited for any longer; 0: never."""
+    """Return the seconds without progress after which to stop waiting for a service; 0 means never."""
     config = update_config(service.spec.update)
     said = DEADLINE if config.progress_deadline is None else config.progress_deadline
     return said and said + config.delay + monitor(service)

@@ -1,10 +1,10 @@
-"""Whether a service is what its spec says, how far it is, and what is left; pure.
+"""Decide whether a service has converged, how far it is, and what is left.
 
-`assess` looks at one service and its tasks at one moment, with the answers that the managers go by: which tasks are up
-to date, and which will be followed by others. Converged means: no update is going on, and every slot runs such a task,
-or has completed what it was to do once. What only a node that is down could confirm is not waited for, nor is a paused
-node's copy of a global service, which stays as it is. A rollback is a failure of the update that it undid, and a task
-that will not be tried again a failure of its service.
+`assess` looks at one service and its tasks at one moment. It uses the managers' own rules for which tasks are up to
+date and which will be replaced. A service has converged when no update is running and every slot runs an up-to-date
+task, or has completed a task that runs only once. It does not wait for a node that is down to confirm a stop, or for a
+global service's task on a paused node. A rollback fails the update that it undid. A task that will not be restarted
+fails its service.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from pyswarm.docker import human
-from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.objects import Reason, Service, Task, TaskState, alive
 from pyswarm.specs import update_config
-from pyswarm.status.pending_reasons import FOR_A_PLACE, NOT_DEPLOYED, waits_for, why_ended
+from pyswarm.status.codes import Code
+from pyswarm.status.pending_reasons import end_reason, pending_reason, restart_delay
+from pyswarm.status.reasons import reason, task_error, task_waiting, update_state
 from pyswarm.status.restarts import fails_each_time, followed
 from pyswarm.status.tasks import (
     PAUSED_UPDATE,
@@ -40,13 +42,13 @@ from pyswarm.validation.constraints import keeps_tasks, node_matches, takes_new_
 
 Verdict = Literal["going", "stable", "failed"]
 Needs = Literal["", "turn", "service", "deploy", "place", "repair"]
-"""What a slot cannot get on without: nothing, its turn in the update, another service, one that somebody has to deploy
-first, a node that takes it, a change of what has failed each time."""
+"""What a slot is waiting for: nothing, its turn in the update, another service, a service that is not deployed, a
+suitable node, or a fix for a task that fails on every start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lagging:
-    """A slot that is not where it should be."""
+    """A slot that has not converged."""
 
     name: str
     """`web.2`."""
@@ -56,7 +58,9 @@ class Lagging:
     task_id: str = ""
     needs: Needs = ""
     troubled: bool = False
-    """Whether its task has met an error, or follows one that has."""
+    """Whether its task has an error, or replaces a task that failed."""
+    cause: Reason | None = None
+    """Why the slot is not done; `reason` is its text."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,17 +76,19 @@ class Progress:
     """For a failure, the reason."""
     lagging: tuple[Lagging, ...] = ()
     since: float = 0.0
-    """When the youngest of its tasks started to run: it counts as stable some time after that."""
+    """When its newest task started running. The service counts as stable some time after that."""
     failing_task: str = ""
     """Id of a task whose log explains the failure; "" if there is none."""
     verb: str = "running"
-    """`running`, or `completed` for jobs, and for services that have done what they were to do once."""
+    """`running`, or `completed` for jobs, and for services whose tasks run only once and have finished."""
     notes: tuple[str, ...] = ()
-    """What it does without: `w2 is down: ...`."""
+    """Nodes that were left out, and why: `w2 is down: ...`."""
+    failure: Reason | None = None
+    """Why the verdict is `failed`."""
 
     @property
     def works(self) -> bool:
-        """Whether a job is at it: that may take as long as it takes."""
+        """Return whether a job's task is running. There is no deadline for that."""
         return self.verb == "completed" and any(lag.state == "running" for lag in self.lagging)
 
 
@@ -95,7 +101,7 @@ def monitor(service: Service) -> float:
 def assess(
     service: Service, tasks: Iterable[Task], now: float, known: Known, *, rolling_back: bool = False
 ) -> Progress:
-    """How far `service` is. `rolling_back`: the user asked for a rollback."""
+    """Return the service's progress. With `rolling_back`, a completed rollback is not a failure."""
     if service.spec.cron is not None:
         return _scheduled(service, [task for task in tasks if task.service_id == service.id])
     look = _Look(service, now, known, of_service(service, tasks))
@@ -103,7 +109,7 @@ def assess(
 
 
 def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
-    """A job that runs by the clock is in place once it is known: its next run may be a month away."""
+    """A scheduled job has converged as soon as it exists: its next run may be a month away."""
     up = sum(map(running, tasks))
     return Progress(
         name=service.spec.name, running=up, desired=up, verdict="stable", verb="running, scheduled"
@@ -111,7 +117,7 @@ def _scheduled(service: Service, tasks: Sequence[Task]) -> Progress:
 
 
 class _Look:
-    """One service at one moment, and what is asked of its slots: lists of tasks, the newest first."""
+    """A snapshot of one service. A slot is a list of tasks, the newest first."""
 
     def __init__(self, service: Service, now: float, known: Known, tasks: Sequence[Task]) -> None:
         self.service = service
@@ -123,11 +129,11 @@ class _Look:
         self.slots = [sorted(slot, key=age_order, reverse=True) for slot in by_slot(in_order)]
 
     def _unconfirmed(self, task: Task) -> bool:
-        """Whether the task was told to go, and its node cannot say that it has."""
+        """Return whether the task was told to stop, but its node is down and cannot confirm it."""
         return not wanted(task) and holds_resources(task) and lost(self.known.node(task.node_id))
 
     def desired(self) -> int:
-        """How many slots there are to be."""
+        """Return the desired number of slots."""
         if self.service.spec.stopped or self.service.pending_delete:
             return 0
         if not is_global(self.service):
@@ -137,12 +143,12 @@ class _Look:
         return len(places | {slot[0].node_id for slot in self.slots if self._stays(slot[0])})
 
     def _stays(self, task: Task) -> bool:
-        """Whether the task is a global service's on a node that keeps what it has, and takes nothing new."""
+        """Return whether this is a global service's task on a node that keeps its tasks but takes no new ones."""
         node = self.known.node(task.node_id)
         if node is None or not is_global(self.service) or takes_new_tasks(node, self.service):
             return False
         if not running(task) and not self._matcher.clean(task):
-            return False  # nothing follows it there: it need not start either
+            return False  # it cannot be replaced there, so it need not start
         return keeps_tasks(node, self.service) and live(task) and holds_resources(task)
 
     def done(self, slot: Sequence[Task]) -> Task | None:
@@ -167,7 +173,7 @@ class _Look:
         return live(newest) or (newest.desired_state != TaskState.REMOVE and followed(newest, self.service))
 
     def given_up(self, slot: Sequence[Task]) -> bool:
-        """Whether the slot's newest task has ended, and no other comes."""
+        """Return whether the slot's newest task has stopped and will not be replaced."""
         newest = slot[0]
         if alive(newest.status.state) or newest.desired_state == TaskState.REMOVE:
             return False
@@ -175,7 +181,7 @@ class _Look:
 
 
 def _progress(look: _Look) -> Progress:
-    """What is done and what is left, with the verdict still open."""
+    """Count the finished slots and list the others, without deciding the verdict."""
     found = [(slot, look.done(slot)) for slot in look.slots]
     done = [task for _, task in found if task is not None]
     rest = [slot for slot, task in found if task is None and look.left(slot)]
@@ -197,17 +203,22 @@ def _progress(look: _Look) -> Progress:
 
 def _judged(look: _Look, base: Progress, rolling_back: bool) -> Progress:
     status = look.service.update_status
-    state, message = (status.state, status.message) if status is not None else ("", "")
-    if state in PAUSED_UPDATE:
-        why = f"service {state.replace('_', ' ')}: {message}".rstrip(": ")
-        if state == "paused" and look.service.previous_spec is not None:
-            why += f". `pyswarm service rollback {look.service.spec.name}` brings back what ran before"
-        return replace(base, verdict="failed", why=why)
-    if state == "rollback_completed" and not rolling_back:
-        return replace(base, verdict="failed", why=f"service rolled back: {message}".rstrip(": "))
+    if status is not None and status.state in PAUSED_UPDATE:
+        why = f"service {status.state.replace('_', ' ')}: {status.message}".rstrip(": ")
+        if status.state == "paused" and look.service.previous_spec is not None:
+            why += f". `pyswarm service rollback {look.service.spec.name}` restores the previous version"
+        return replace(base, verdict="failed", why=why, failure=update_state(status))
+    if status is not None and status.state == "rollback_completed" and not rolling_back:
+        why = f"service rolled back: {status.message}".rstrip(": ")
+        why += f" ({status.rollback_reason})" if status.rollback_reason else ""
+        return replace(
+            base, verdict="failed", why=why, failure=status.rollback_reason or update_state(status)
+        )
     dead = next((slot[0] for slot in look.slots if look.done(slot) is None and look.given_up(slot)), None)
     if dead is not None and base.running < base.desired:
-        return replace(base, verdict="failed", why=f"{_name(dead)}: {_end_of(dead)}", failing_task=dead.id)
+        cause = end_reason(dead) if dead.status.state in SELF_ENDED else reason(Code.EVICTED)
+        failure = reason(Code.NOT_RESTARTED, cause, task=_name(dead))
+        return replace(base, verdict="failed", why=failure.text, failure=failure, failing_task=dead.id)
     if updating(look.service) or base.running < base.desired or base.lagging:
         return base
     return replace(base, verdict="stable")
@@ -217,24 +228,19 @@ def _name(task: Task) -> str:
     return f"{task.service_name}.{task.slot or human.short(task.node_id)}"
 
 
-def _end_of(task: Task) -> str:
-    """Why a task has ended that no other follows."""
-    if task.status.state in SELF_ENDED:
-        return why_ended(task)
-    return "it was taken off its node, and its restart policy makes no other"
-
-
 def _lagging(look: _Look, slot: Sequence[Task]) -> Lagging:
     task = next((task for task in slot if wanted(task)), slot[0])
     needs = _needs(look.service, task)
     former = next((other for other in slot if other is not task), None)
     if not needs and fails_each_time(task, former, look.now):
         needs = "repair"
-    reason = waits_for(task, look.now) or _holds_back(look, slot, task, needs)
-    if task.not_before > look.now and not task.status.err and (error := _former_error(slot, task)):
-        reason = f"{reason} ({error})"
+    cause = pending_reason(task, look.now) or _holds_back(look, slot, task, needs)
+    if cause is not None and cause.code == Code.RESTART_DELAY:
+        cause = restart_delay(task, look.now, _previous_error(slot, task))
     troubled = bool(task.status.err) or _tries_again(task, former, look.now)
-    return Lagging(_name(task), task.status.state.name.lower(), reason, task.id, needs, troubled)
+    return Lagging(
+        _name(task), task.status.state.name.lower(), str(cause or ""), task.id, needs, troubled, cause
+    )
 
 
 def _tries_again(task: Task, former: Task | None, now: float) -> bool:
@@ -248,48 +254,48 @@ def _needs(service: Service, task: Task) -> Needs:
         return ""
     if fits_nowhere(task):
         return "place"
-    if task.waiting_for:
-        return "deploy" if NOT_DEPLOYED in task.waiting_for else "service"
+    if waiting := task_waiting(task):
+        return "deploy" if waiting.find(Code.DEPENDENCY_NOT_DEPLOYED) else "service"
     if not running(task) or is_job(service):
         return ""
     return "place" if _no_place_for_next(service) else "turn"
 
 
-def _no_place_for_next(service: Service) -> str:
-    """Why an update keeps what runs: no node would take the next task; "" when it does not wait for that."""
-    message = service.update_status.message if service.update_status is not None else ""
-    return message[message.find(FOR_A_PLACE) :].rstrip(")") + ")" if FOR_A_PLACE in message else ""
+def _no_place_for_next(service: Service) -> Reason | None:
+    """Return why no node would take the update's next task; None if the update is not waiting for that."""
+    found = update_state(service.update_status) if service.update_status is not None else None
+    return found and found.find(Code.NO_CAPACITY)
 
 
-def _holds_back(look: _Look, slot: Sequence[Task], task: Task, needs: Needs) -> str:
-    """What a task waits for that does not know it itself."""
+def _holds_back(look: _Look, slot: Sequence[Task], task: Task, needs: Needs) -> Reason | None:
+    """Return what a task is waiting for when its own record does not say."""
     if not wanted(task):
-        return "being stopped"
+        return reason(Code.STOPPING)
     if running(task):
-        return _no_place_for_next(look.service) if needs == "place" else ""
+        return _no_place_for_next(look.service) if needs == "place" else None
     if task.desired_state == TaskState.READY and any(holds_resources(t) for t in slot if not wanted(t)):
-        return "waiting for the task before it to stop"
-    former = _former_error(slot, task)
-    return f"the task before it failed: {former}" if former else ""
+        return reason(Code.WAITING_FOR_PREVIOUS_TASK)
+    previous = _previous_error(slot, task)
+    return previous and reason(Code.PREVIOUS_TASK_FAILED, previous)
 
 
-def _former_error(slot: Sequence[Task], task: Task) -> str:
-    """Why the task before it failed."""
-    return next((other.status.err for other in slot if other.status.err and other is not task), "")
+def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
+    """Return the most recent error among the slot's other tasks."""
+    return next((task_error(other.status) for other in slot if other.status.err and other is not task), None)
 
 
 def _notes(look: _Look) -> Iterable[str]:
-    """The nodes that a global service is not on as it should be, since they do not take part."""
+    """Describe the nodes on which a global service cannot be deployed or updated now."""
     if not is_global(look.service):
         return
     if not any(takes_new_tasks(node, look.service) for node in look.known.nodes.values()):
-        yield "no node takes a task of it now"
+        yield "no node can run its tasks now"
     running_on = {task.node_id for task in look.tasks if live(task) and running(task)}
     for node in sorted(look.known.nodes.values(), key=lambda node: (node.description.hostname, node.id)):
         name = node.description.hostname or node.id
         if not node_matches(look.service.spec.task.placement.constraints, node):
             continue
         if lost(node) and node.spec.availability == "active":
-            yield f"{name} is down: it follows when the node is back"
+            yield f"{name} is down: its task is updated when the node is back"
         elif node.spec.availability == "pause" and node.id in running_on:
-            yield f"{name} is paused: what runs there stays as it is"
+            yield f"{name} is paused: its task is left unchanged"

@@ -1,4 +1,4 @@
-"""Waiting until services have converged, and the reasons when they do not; how far they are is shown to a `View`."""
+"""Wait until services have converged, show their progress in a `View`, and explain a failure."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 TICK = 0.2
-"""Seconds between looks while nothing happens."""
+"""Seconds between checks while no event arrives."""
 MOST_REASONS = 4
-"""Slots that are named per service."""
+"""The maximum number of lagging slots to list per service."""
 LOG_LINES = 10
 _KINDS = ("node", "service", "task")
 
@@ -33,18 +33,18 @@ class NotConverged(PyswarmError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wait:
-    """What is waited for, and how long."""
+    """The services to wait for, and for how long."""
 
     services: Sequence[str]
     """Ids."""
     timeout: float | None = None
-    """Seconds, to the last; None waits until it converges, cannot, or does not get any further."""
+    """Seconds; None waits until the services converge, fail, or stop making progress."""
     rolling_back: bool = False
     quiet: bool = False
 
 
 class _Watched:
-    """The services and their tasks, and the cluster around them, as the events tell them."""
+    """The cluster's nodes and services, and the awaited services' tasks, kept current by events."""
 
     def __init__(self, ids: Sequence[str]) -> None:
         self.ids = tuple(ids)
@@ -55,7 +55,7 @@ class _Watched:
         self.changed = asyncio.Event()
 
     async def follow(self, client: Client) -> None:
-        """Keep up with the events; ends only with an error. Reconnects while a manager comes back."""
+        """Apply events until an error occurs. Reconnect while a manager is restarting."""
         failures = 0
         while True:
             try:
@@ -77,7 +77,7 @@ class _Watched:
             await asyncio.sleep(min(0.1 * failures, 1.0))
 
     def _keep_only(self, there: Collection[str]) -> None:
-        """Of what was removed while no manager answered, no event tells."""
+        """Drop objects that were removed while disconnected: there are no events for those."""
         for table in (self.known.services, self.known.nodes, *self.tasks.values()):
             for each in [each for each in table.values() if each.id not in there]:
                 self._take(each, gone=True)
@@ -104,10 +104,10 @@ class _Watched:
 
 
 class View(Protocol):
-    """Where people see how far the services are."""
+    """Displays the services' progress."""
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
-        """How far each is; and, once all are there, the seconds for which they are still watched."""
+        """Show each service's progress. `waiting` is the remaining monitor time once all have converged."""
         ...
 
     def finish(self, found: Sequence[Progress]) -> None:
@@ -197,7 +197,7 @@ async def _explained(client: Client, failed: Sequence[Progress], what: str) -> s
         reasons = [f"\n  {reason_of(lag)}" for lag in each.lagging[:MOST_REASONS]]
         log = await _last_lines(client, each)
         parts.append(text + "".join(reasons) + log)
-    return "\n".join(parts) or f"services {what}: nothing is known of them"
+    return "\n".join(parts) or f"services {what}: no status was received"
 
 
 async def _last_lines(client: Client, failed: Progress) -> str:
@@ -209,7 +209,7 @@ async def _last_lines(client: Client, failed: Progress) -> str:
 
 
 async def last_lines(client: Client, task: str) -> list[str]:
-    """The end of a task's log; what cannot be had is left out, the reason stands without it."""
+    """Return the last lines of a task's log; none if they cannot be fetched."""
     lines: list[str] = []
     try:
         async with asyncio.timeout(5):
@@ -227,10 +227,10 @@ def reason_of(lag: Lagging) -> str:
 
 
 def notes(found: Sequence[Progress]) -> list[str]:
-    """What the services do without."""
+    """Return the services' notes, each with the service's name."""
     return [f"{each.name}: {note}" for each in found for note in each.notes]
 
 
 def last_words(found: Sequence[Progress]) -> list[str]:
-    """What is said in the end: that all have converged, and what they do without."""
+    """Return the final lines to print: the notes, and that each service has converged."""
     return [*notes(found), *(f"verify: Service {each.name} converged" for each in found)]

@@ -1,0 +1,134 @@
+"""Decide whether a service, task, node or volume is healthy. `why`, the web UI and metrics all use these answers.
+
+Health is not convergence. A deploy does not wait for a scheduled job, but the job is unhealthy while its runs fail. A
+rollback fails the deploy that it undid, but the service is healthy again once its previous version runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from pyswarm.objects import Node, NodeState, Reason, Service, Task, TaskState, Volume, terminal
+from pyswarm.status.codes import Code
+from pyswarm.status.convergence.progress import Progress, assess
+from pyswarm.status.pending_reasons import end_reason
+from pyswarm.status.reasons import node_status, reason, task_error, task_waiting
+from pyswarm.status.tasks import SELF_ENDED, WENT_WRONG, by_slot, ended_at, fits_nowhere, lost, running
+from pyswarm.status.up_to_date import Known
+from pyswarm.status.volume_state import failures
+
+Level = Literal["healthy", "converging", "warning", "unhealthy"]
+"""`converging`: a service is starting or updating, and nothing has failed. `warning`: a node has a minor finding."""
+
+_FAILED_STATES = tuple(state.name.lower() for state in WENT_WRONG)
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    level: Level
+    reasons: tuple[Reason, ...] = ()
+    """Why it is not healthy, the most important first."""
+    since: float = 0.0
+    """When it was last healthy; 0 if it is healthy now, or if that is unknown."""
+    notice: Reason | None = None
+    """Something that users should know, but that needs no action."""
+
+    @property
+    def healthy(self) -> bool:
+        return self.level == "healthy"
+
+
+def progress_of(service: Service, tasks: Iterable[Task], now: float, known: Known) -> Progress:
+    """Return the service's progress towards its current spec, even if a rollback put that spec in place."""
+    return assess(service, tasks, now, known, rolling_back=True)
+
+
+def of_service(service: Service, tasks: Sequence[Task], progress: Progress, known: Known) -> Health:
+    """Return the health of a service, given its own tasks and `progress_of` it."""
+    if service.spec.cron is not None:
+        return _of_scheduled_job(tasks)
+    notice = _automatic_rollback(service)
+    if progress.verdict == "stable":
+        return Health("healthy", notice=notice)
+    blocked = progress.verdict == "failed" or any(
+        each.needs in ("place", "deploy") or each.state in _FAILED_STATES or each.troubled
+        for each in progress.lagging
+    )
+    reasons = tuple(filter(None, (progress.failure, *(each.cause for each in progress.lagging))))
+    return Health("unhealthy" if blocked else "converging", reasons, _down_since(tasks, known), notice)
+
+
+def _automatic_rollback(service: Service) -> Reason | None:
+    status = service.update_status
+    found = status.rollback_reason if status is not None and status.state == "rollback_completed" else None
+    return found if found is not None and found.code == Code.UPDATE_ROLLED_BACK else None
+
+
+def _down_since(tasks: Iterable[Task], known: Known) -> float:
+    """Return the earliest time since which a slot has had no lasting task; 0 if every slot has a running one."""
+    times: list[float] = []
+    for slot in by_slot(tasks):
+        nodes = [known.node(task.node_id) for task in slot if running(task)]
+        if not all(each is not None and lost(each) for each in nodes):
+            continue
+        ends = [t.status.finished_at or t.status.timestamp for t in slot if t.status.running_since]
+        ends += [each.status.since for each in nodes if each is not None]
+        times.append(max(ends) if ends else min(task.meta.created_at for task in slot))
+        if crash_loop := max(slot, key=lambda task: task.meta.created_at).failing_since:
+            times.append(crash_loop)
+    return min(times, default=0.0)
+
+
+def _of_scheduled_job(tasks: Sequence[Task]) -> Health:
+    """A scheduled job is unhealthy if a run cannot be placed, or if the last run that finished has failed."""
+    if unplaced := next((task for task in tasks if fits_nowhere(task)), None):
+        return Health(
+            "unhealthy", tuple(filter(None, (task_error(unplaced.status),))), unplaced.meta.created_at
+        )
+    finished = [task for task in tasks if task.status.state in SELF_ENDED]
+    last_run = max((task.job_iteration or 0 for task in finished), default=0)
+    slots = by_slot(task for task in finished if (task.job_iteration or 0) == last_run)
+    failed = [last for slot in slots if (last := max(slot, key=ended_at)).status.state != TaskState.COMPLETE]
+    if not failed:
+        return Health("healthy")
+    succeeded_at = max((ended_at(t) for t in finished if t.status.state == TaskState.COMPLETE), default=0.0)
+    streak = [t for t in finished if t in failed or ended_at(t) > succeeded_at]
+    since = min(task.failing_since or ended_at(task) for task in streak)
+    return Health("unhealthy", (reason(Code.LAST_RUN_FAILED, end_reason(failed[0])),), since)
+
+
+def of_task(task: Task, node: Node | None) -> Health:
+    status = task.status
+    if node is not None and node.status.state == NodeState.DOWN and not terminal(status.state):
+        return Health("unhealthy", (reason(Code.NODE_DOWN),), node.status.since)
+    if found := task_waiting(task) or task_error(status):
+        return Health("unhealthy", (found,), found.since or status.timestamp)
+    stopped = task.desired_state > TaskState.RUNNING and terminal(status.state)
+    if stopped or (status.state in (TaskState.RUNNING, TaskState.COMPLETE) and status.health != "unhealthy"):
+        return Health("healthy")
+    return Health("converging" if status.state < TaskState.RUNNING else "unhealthy", since=status.timestamp)
+
+
+def of_node(node: Node) -> Health:
+    """A node is healthy if it is ready and has no findings, whatever its availability."""
+    if node.status.state != NodeState.READY:
+        return Health(
+            "unhealthy", (node_status(node.status) or reason(Code.NODE_NOT_READY),), node.status.since
+        )
+    findings = sorted(node.description.findings, key=lambda each: not each.severe)
+    reasons = [reason(Code.NODE_UNHEALTHY, check=each.check) for each in findings]
+    if node.manager_status is not None and node.manager_status.reachability == "unreachable":
+        reasons.append(reason(Code.MANAGER_UNREACHABLE))
+    if not reasons:
+        return Health("healthy")
+    return Health("unhealthy" if any(each.severe for each in findings) else "warning", tuple(reasons))
+
+
+def of_volume(volume: Volume) -> Health:
+    """A volume is unhealthy while its copies or backups fail. A lost home node shows in the services that use it."""
+    reasons = tuple(failures(volume).values())
+    if not reasons:
+        return Health("healthy")
+    return Health("unhealthy", reasons, min(each.since for each in reasons))
