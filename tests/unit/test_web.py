@@ -122,9 +122,11 @@ async def test_a_page_is_told_what_there_is_and_what_changes(tmp_path):
             task = known["objects"]["task", "t1"]
             assert task["status"]["state"] == "running" and "spec" not in task
             assert "previous_spec" not in known["objects"]["service", "s1"]
-            page.manager.report(_task(1), TaskStatus(state=TaskState.FAILED, err="OOM killed"))
+            page.manager.report(
+                _task(1), TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (137): OOM killed")
+            )
             known = await told(lambda k: k["said"]["service/s1"].get("trouble"))
-            assert known["objects"]["task", "t1"]["status"]["err"] == "OOM killed"
+            assert known["objects"]["task", "t1"]["status"]["err"].endswith("OOM killed")
             assert "1 of 2 running" in known["said"]["service/s1"]["trouble"]["said"][0]
             assert any("memory" in text for text in known["said"]["service/s1"]["trouble"]["todo"])
             await page("DELETE", "/api/services/s1")
