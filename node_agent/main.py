@@ -369,6 +369,8 @@ class Agent:
                     if await shutdown.machine_stops():
                         log.info("the machine is shutting down: stopping its containers")
                         await shutdown.end_containers(self._worker, session)
+                    else:
+                        await session.announce_restart()
                     for task in work:
                         task.cancel()
         finally:

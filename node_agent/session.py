@@ -77,6 +77,10 @@ class Assignee(Protocol):
         """The last status of every task that the worker holds."""
         ...
 
+    def running_tasks(self) -> Sequence[str]:
+        """Return the ids of the tasks that are running and have not been told to stop."""
+        ...
+
 
 class Answerer(Protocol):
     """Who serves demands: logs, exec, commands."""
@@ -237,6 +241,7 @@ class Session:
                 join_addr=join_addr,
                 api_addr=api_addr,
                 going_down=self._going_down,
+                running_tasks=tuple(self._worker.running_tasks()),
             )
             stream = cast("AsyncGenerator[SessionMessage, None]", stub.stream("Dispatcher.Session", request))
             async with aclosing(stream) as messages:
@@ -288,6 +293,13 @@ class Session:
         self._anew = True
         if self._ending is not None:
             self._ending.set()
+
+    async def announce_restart(self) -> None:
+        """Ask the managers to keep this node's tasks while the agent is away. Does nothing without a manager."""
+        with suppress(PyswarmError):
+            stub, session = self._connection()
+            request = HeartbeatRequest(session_id=session, restarting=True)
+            await _at_most(FAREWELL, stub.unary("Dispatcher.Heartbeat", request))
 
     async def go_down(self) -> None:
         """Tell the managers that this machine is shutting down; returns when they know, or do not answer."""

@@ -120,6 +120,10 @@ class Worker:
             and (supervisor.reported or not terminal(supervisor.status.state))
         ]
 
+    def running_tasks(self) -> Sequence[str]:
+        """Return the ids of the tasks that are running and have not been told to stop."""
+        return sorted(id for id, supervisor in self._supervisors.items() if supervisor.running)
+
     def started(self, task_id: str) -> Supervisor:
         """Of a task whose container has a process. Raises NotFound for a task that does not run here."""
         supervisor = self._supervisors.get(task_id)

@@ -185,6 +185,8 @@ class NodeStatus(Message):
     """Address seen or advertised, for people."""
     since: float = 0.0
     """When `state` was entered."""
+    restarting_since: float = 0.0
+    """When the agent announced that it is restarting; 0 once it has registered again."""
     answers: bool = False
     """Of a node that is DOWN: whether its machine still answers, so that its containers may run on without an agent."""
     reason: Reason | None = None
@@ -422,6 +424,8 @@ class Task(Message):
     """How many tasks of this slot crashed in a row without having run well: the exponent of the delay."""
     layer: str = ""
     """Whose files it has, should they outlive it: the id of the container made by hand that it is a run of."""
+    evicted: bool = False
+    """It was told to stop only because its node went down, and may be kept if the node returns."""
     rollout: Literal["", "replacing", "filling", "failed", "moving"] = ""
     """Its part in an update: it takes the place of a task that ran (`replacing`) or an empty one (`filling`), follows
     one that failed as such (`failed`), or is the new home of a healthy task that is being rebalanced (`moving`)."""

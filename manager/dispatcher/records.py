@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from manager.dispatcher import registration
+from manager.orchestrator.survivors import keep_survivors
 from manager.planner import Transaction
 from pyswarm.api import SessionRequest
 from pyswarm.errors import PermissionDenied, Removed
@@ -40,6 +41,8 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
     )
     if changed != node:
         tx.put(changed)
+    if node.status.state == NodeState.DOWN and state == NodeState.READY:
+        keep_survivors(tx, node.id, frozenset(request.running_tasks))
     return changed
 
 
@@ -57,6 +60,13 @@ def mark_down(
     if node is not None and node.status.state != NodeState.DOWN:
         status = replace(node.status, state=NodeState.DOWN, since=tx.now, answers=answers)
         tx.put(replace(node, status=with_node_reason(status, reason(why))))
+
+
+def mark_restarting(tx: Transaction, node_id: str) -> None:
+    """Record that the node's agent is restarting. It is stored, because the leader may restart at the same time."""
+    node = tx.view.get(Node, node_id)
+    if node is not None and node.status.state == NodeState.READY:
+        tx.put(replace(node, status=replace(node.status, restarting_since=tx.now)))
 
 
 def still_down(tx: Transaction, left_out: float) -> None:

@@ -24,7 +24,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
-from manager.dispatcher.records import mark_down, mark_left, register, report
+from manager.dispatcher.records import mark_down, mark_left, mark_restarting, register, report
 from manager.dispatcher.usage_history import Figures
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
@@ -71,6 +71,9 @@ RESTART_GRACE = 15.0
 """Seconds more for an agent whose connection ended, or whose machine answers where it does not: a machine that tells so
 is alive, and its supervisor brings the agent back, which takes over its containers. A machine that is gone says
 nothing."""
+ANNOUNCED_RESTART_GRACE = 180.0
+"""Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
+a slow machine, and an upgrade that fails and is rolled back."""
 BEATS = 100
 """Heartbeats a second that a manager asks for at most: with more nodes the period grows with their number, so
 that a thousand nodes beat every 10 seconds."""
@@ -146,6 +149,8 @@ class Dispatcher:
         """Of each node, the stream that its assignments go to: the last one opened."""
         self._unheard: dict[str, float] = {}
         """Nodes believed READY that have not reported to this leader yet: monotonic deadline."""
+        self._takeover_ends = 0.0
+        """Until when such a node is waited for if its machine answers; monotonic seconds."""
         self.stats: dict[str, ContainerStats] = {}
         """The last figures of each running task."""
         self.figures = Figures(clock)
@@ -227,6 +232,8 @@ class Dispatcher:
         session = self._session(request.session_id, peer)
         session.last_beat = self._clock.monotonic()
         session.period = self._period()
+        if request.restarting:
+            await self._controller.submit(lambda tx: mark_restarting(tx, peer.node_id))
         return HeartbeatResponse(period=session.period, now=self._clock.now())
 
     async def leave(self, request: Empty, peer: Peer) -> Empty:
@@ -270,6 +277,7 @@ class Dispatcher:
         period = max(spec.heartbeat_period, len(expected) / BEATS)
         deadline = self._clock.monotonic() + NEW_LEADER_GRACE * period * spec.heartbeat_grace
         self._unheard.update((node.id, deadline) for node in expected)
+        self._takeover_ends = deadline + RESTART_GRACE
 
     def _forgive(self, lost: float) -> None:
         """This process was held up for `lost` seconds: nobody's silence in them counts."""
@@ -305,12 +313,23 @@ class Dispatcher:
         node = self._controller.state.view.get(Node, node_id)
         return node.status.addr if node is not None else ""
 
+    def _agent_expected(self, node_id: str, *, registered: bool) -> bool:
+        """Return whether a silent agent is expected back: it announced a restart, or is looking for the new leader."""
+        node = self._controller.state.view.get(Node, node_id)
+        announced = node.status.restarting_since if node is not None else 0.0
+        if announced and abs(self._clock.now() - announced) < ANNOUNCED_RESTART_GRACE:
+            return True
+        return not registered and self._clock.monotonic() < self._takeover_ends
+
     async def _declare(self, node_ids: Sequence[str], answering: Collection[str]) -> None:
         for node_id in node_ids:
             session = self._sessions.get(node_id)
             if session is not None and not self._overdue(session, self._clock.monotonic()):
                 continue  # it has come back while another node's end was being written
             self._drop(node_id)
+            if node_id in answering and self._agent_expected(node_id, registered=session is not None):
+                self._unheard[node_id] = self._clock.monotonic() + self._spec().heartbeat_period
+                continue
             log.warning("node %s is down: no heartbeat", node_id)
             try:
                 await self._controller.submit(

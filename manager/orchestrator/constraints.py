@@ -157,7 +157,7 @@ def _leave_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task], no
         return
     if node.status.since:
         plan.wake_at(key, lost_at)
-    _shut_down(plan, (task for task in held if wanted(task)))
+    _shut_down(plan, (replace(task, evicted=True) for task in held if wanted(task)))
 
 
 def misplaced(view: View, node: Node, tasks: Iterable[Task], now: float) -> list[Task]:

@@ -33,6 +33,8 @@ class SessionRequest(Message):
     api_addr: str = ""
     going_down: bool = False
     """The node's machine is shutting down: its tasks are to go elsewhere."""
+    running_tasks: tuple[str, ...] = ()
+    """Ids of the tasks whose containers are running and have not been told to stop."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,6 +52,8 @@ class SessionMessage(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HeartbeatRequest(Message):
     session_id: str
+    restarting: bool = False
+    """The agent is about to exit and leaves its containers running, as it does for a restart or an upgrade."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -564,7 +564,7 @@ class FiguresResponse(_message.Message):
     def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
-    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down")
+    __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_PATH_ADDR_FIELD_NUMBER: _ClassVar[int]
@@ -572,6 +572,7 @@ class SessionRequest(_message.Message):
     JOIN_ADDR_FIELD_NUMBER: _ClassVar[int]
     API_ADDR_FIELD_NUMBER: _ClassVar[int]
     GOING_DOWN_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_TASKS_FIELD_NUMBER: _ClassVar[int]
     description: _objects_pb2.NodeDescription
     session_id: str
     data_path_addr: str
@@ -579,7 +580,8 @@ class SessionRequest(_message.Message):
     join_addr: str
     api_addr: str
     going_down: bool
-    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ...) -> None: ...
+    running_tasks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., session_id: _Optional[str] = ..., data_path_addr: _Optional[str] = ..., addr: _Optional[str] = ..., join_addr: _Optional[str] = ..., api_addr: _Optional[str] = ..., going_down: _Optional[bool] = ..., running_tasks: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SessionMessage(_message.Message):
     __slots__ = ("session_id", "node", "managers", "heartbeat_period", "data_path_port", "root_ca")
@@ -598,10 +600,12 @@ class SessionMessage(_message.Message):
     def __init__(self, session_id: _Optional[str] = ..., node: _Optional[_Union[_objects_pb2.Node, _Mapping]] = ..., managers: _Optional[_Iterable[str]] = ..., heartbeat_period: _Optional[float] = ..., data_path_port: _Optional[int] = ..., root_ca: _Optional[str] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("session_id",)
+    __slots__ = ("session_id", "restarting")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    RESTARTING_FIELD_NUMBER: _ClassVar[int]
     session_id: str
-    def __init__(self, session_id: _Optional[str] = ...) -> None: ...
+    restarting: bool
+    def __init__(self, session_id: _Optional[str] = ..., restarting: _Optional[bool] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
     __slots__ = ("period", "now")

@@ -9,15 +9,18 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
+from functools import partial
 
 from manager.allocator import Allocator
 from manager.control.desired import create_service, rollback_service, update_service
 from manager.control.volumes import bind_volume, restore_volume
+from manager.dispatcher.records import register
 from manager.orchestrator import TaskUse, reconcilers
 from manager.orchestrator.volume_replication import with_copy
 from manager.planner import Planner, Transaction
 from manager.scheduler.scheduler import Scheduler
 from manager.state import State, View
+from pyswarm.api import SessionRequest
 from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Cluster,
@@ -55,6 +58,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.up_to_date import Known
+from pyswarm.transport.rpc import Peer
 
 START = 1_700_006_400.0
 """2023-11-15 00:00:00 UTC."""
@@ -247,6 +251,15 @@ class Stage:
         status = NodeStatus(state=NodeState.READY, since=self.now)
         for name in names:
             self._node(name, lambda node: replace(node, status=status))
+
+    def do_reconnect(self, names: list[str], said: Mapping[str, str]) -> None:
+        """The nodes were only cut off: their agents register again, with all containers still running."""
+        for name in names:
+            node = self.view.get(Node, name)
+            assert node is not None, f"no node {name}"
+            running = (t.id for t in self.view.tasks_of_node(name) if t.status.state == TaskState.RUNNING)
+            request = SessionRequest(description=node.description, running_tasks=tuple(running))
+            self._change(partial(register, request=request, peer=Peer("worker", name)))
 
     def do_availability(self, names: list[str], said: Mapping[str, str]) -> None:
         to = names[1]

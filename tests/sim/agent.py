@@ -164,7 +164,12 @@ class Agent:
 
     async def _serve(self, dispatcher: Dispatcher) -> None:
         peer = Peer("worker", self.node_id)
-        request = SessionRequest(description=self.description, addr="10.1.0.1", data_path_addr="10.1.0.1")
+        request = SessionRequest(
+            description=self.description,
+            addr="10.1.0.1",
+            data_path_addr="10.1.0.1",
+            running_tasks=tuple(t.id for t in self.running() if t.desired_state < TaskState.SHUTDOWN),
+        )
         messages = dispatcher.session(request, peer)
         first = await self._travel(dispatcher, lambda: anext(messages))
         for held in self.held.values():

@@ -27,13 +27,13 @@ from manager.volumes.mover import noted, to_copy
 from node_agent.tables import Tables
 from pyswarm.clock import IdSource, SeededIds
 from pyswarm.errors import PyswarmError, Unavailable
-from pyswarm.objects import Cluster, Node, NodeDescription, Object, Task, kind_of
+from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, Object, Task, kind_of
 from pyswarm.specs import ClusterSpec, Platform, Resources
 from tests.memory_store import MemoryServer, MemoryStore
 from tests.sim.agent import Agent, Weather, end
 from tests.sim.clock import VirtualClock
 from tests.sim.disks import Disks
-from tests.sim.invariants import Violated, World, check_step, show
+from tests.sim.invariants import Violated, World, check_step, check_survivors, show, wanted
 
 T = TypeVar("T")
 
@@ -59,6 +59,9 @@ class CheckedServer(MemoryServer):
         self.violation: Violated | None = None
         self._second = self._storm = 0
         self.container_runs: Callable[[Task], bool] = lambda task: False
+        self.undisturbed: Callable[[Task], bool] = lambda task: False
+        """Whether the task's container runs and its agent has not been told to stop it."""
+        self._evicted: dict[str, Task] = {}
 
     def apply(self, changes: Sequence[Change], fence: Fence | None) -> int:
         before = World(
@@ -90,10 +93,23 @@ class CheckedServer(MemoryServer):
                 raise Violated("a manager wrote that does not lead")
             check_step(before, self.world, changed, VirtualClock().now())
             self._records_outlive_containers(changed)
+            self._note_evictions(changed)
+            check_survivors(before, self.world, filter(self.undisturbed, self._evicted.values()))
         except Violated as error:
             self.violation = error
             raise
         return revision
+
+    def _note_evictions(self, changed: Mapping[str, tuple[Object | None, Object | None]]) -> None:
+        for id, (old, new) in changed.items():
+            if not isinstance(old, Task) or not isinstance(new, Task):
+                self._evicted.pop(id, None)
+            elif wanted(old) and not wanted(new):
+                node = self.world.nodes.get(new.node_id)
+                if node is not None and node.status.state == NodeState.DOWN:
+                    self._evicted[id] = new
+                else:
+                    self._evicted.pop(id, None)
 
     def _records_outlive_containers(self, changed: Mapping[str, tuple[Object | None, Object | None]]) -> None:
         """A task whose container runs on a node of the cluster keeps its record."""
@@ -245,6 +261,7 @@ class SimCluster:
         self._running: list[asyncio.Task[None]] = []
         self._node_count = 0
         self.server.container_runs = self._container_runs
+        self.server.undisturbed = self._undisturbed
         self.disks = Disks(
             lambda: self.server.world, lambda: {n: a.running() for n, a in self.agents.items()}
         )
@@ -360,6 +377,10 @@ class SimCluster:
         ]
         if differences:
             raise Violated("a new leader would change what had settled:\n" + "\n".join(differences))
+
+    def _undisturbed(self, task: Task) -> bool:
+        agent = self.agents.get(task.node_id)
+        return agent is not None and any(t.id == task.id and wanted(t) for t in agent.running())
 
     def _check_tables(self, view: View) -> None:
         for node_id, agent in sorted(self.agents.items()):

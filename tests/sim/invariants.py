@@ -126,7 +126,7 @@ def check_step(
     """All invariants of one commit."""
     for old, new in changed.values():
         if isinstance(old, Task) and isinstance(new, Task):
-            _forward(old, new)
+            _forward(old, new, _returned(old.node_id, before, after))
         if isinstance(new, Task):
             _placed_well(old if isinstance(old, Task) else None, new, after)
             _placed_by_its_volumes(old if isinstance(old, Task) else None, new, before, after)
@@ -174,8 +174,40 @@ def _touched(after: World, changed: Mapping[str, tuple[Object | None, Object | N
     return [service for id in ids if (service := after.services.get(id)) is not None]
 
 
-def _forward(old: Task, new: Task) -> None:
-    require(new.desired_state >= old.desired_state, "desired state went back: {} -> {}", old, new)
+def _returned(node_id: str, before: World, after: World) -> bool:
+    """Whether the node was down and is ready again as of this commit."""
+    states = [world.nodes[node_id].status.state for world in (before, after) if node_id in world.nodes]
+    return states == [NodeState.DOWN, NodeState.READY]
+
+
+def check_survivors(before: World, after: World, evicted: Iterable[Task]) -> None:
+    """A returning node's healthy task is not stopped only to be started on the same node again. `evicted` are the
+    tasks that were told to stop when their node went down, and whose containers have kept running."""
+    for old in evicted:
+        task = after.tasks.get(old.id)
+        if task is None or wanted(task) or not running(task) or not _returned(old.node_id, before, after):
+            continue
+        newer = [
+            t
+            for t in after.tasks.values()
+            if slot_of(t) == slot_of(task) and t.id != task.id and t.meta.created_at >= task.meta.created_at
+        ]
+        if any(t.id in before.tasks and before.tasks[t.id].status.state >= TaskState.ASSIGNED for t in newer):
+            continue
+        for heir in newer:
+            same = (heir.node_id, heir.spec, heir.job_iteration) == (
+                task.node_id,
+                task.spec,
+                task.job_iteration,
+            )
+            needless = same and live(heir) and _holds(heir) and task.desired_state == TaskState.SHUTDOWN
+            require(not needless, "{} is stopped only to start {}", task, heir)
+
+
+def _forward(old: Task, new: Task, node_returned: bool) -> None:
+    """States only move forward, except that an eviction is undone in the commit in which its node returns."""
+    kept = node_returned and old.desired_state == TaskState.SHUTDOWN and alive(old.status.state)
+    require(kept or new.desired_state >= old.desired_state, "desired state went back: {} -> {}", old, new)
     require(new.status.state >= old.status.state, "observed state went back: {} -> {}", old, new)
     require(not old.node_id or new.node_id == old.node_id, "task moved: {} -> {}", old, new)
     same = (old.spec, old.service_id, old.slot) == (new.spec, new.service_id, new.slot)

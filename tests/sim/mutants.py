@@ -161,6 +161,7 @@ MUTANTS: dict[str, Bug] = {
     "nobody writes down where a slot's volumes are": _set(volume_affinity.Homes, "settle", _always([])),
     "a slot starts where its volumes are not": _set(volume_affinity.Homes, "of", _always(())),
     "tasks stay though their volume is elsewhere": _set(constraints, "_has_volumes", _always(True)),
+    "a returning node's healthy tasks are restarted": _set(records, "keep_survivors", _always(None)),
     "reports go back in time": _set(records, "merged", _newest_word),
     "a deposed leader may write": _set(cluster, "Controller", _Unfenced),
     "a cron job does not wait for the run before": _set(cron, "_may_start", _always(True)),

@@ -132,6 +132,9 @@ class Worker:
         self.applied.put_nowait(assignments)
         return assignments.removed_networks != ("stuck",)
 
+    def running_tasks(self) -> Sequence[str]:
+        return ("held",)
+
     def statuses(self) -> Sequence[TaskStatusUpdate]:
         return (TaskStatusUpdate(task_id="held", status=TaskStatus(state=TaskState.RUNNING)),)
 

@@ -494,3 +494,47 @@ def test_observed_states_only_move_forward(old: TaskState, new: TaskState, kept:
 def test_news_of_the_same_state_are_taken() -> None:
     new = TaskStatus(state=S.RUNNING, message="healthy")
     assert merged(TaskStatus(state=S.RUNNING), new) == new
+
+
+@pytest.mark.parametrize("new_leader", [False, True])
+async def test_an_announced_restart_keeps_the_node_ready_while_its_machine_answers(monkeypatch, new_leader):
+    monkeypatch.setattr(module, "RESTART_GRACE", 0.0)
+    probes = 0
+
+    async def answering(hosts):
+        nonlocal probes
+        probes += 1
+        return set(hosts) if probes <= 5 else ()
+
+    async with leading(objects=[node("n1"), node("n2")]) as leader:
+        session, messages = await register(leader, "n1")
+        request = HeartbeatRequest(session_id=session.session_id, restarting=True)
+        await leader.dispatcher.heartbeat(request, peer("n1"))
+        await messages.aclose()
+        if new_leader:
+            leader.dispatcher._drop("n1")
+        leader.dispatcher._answering = answering
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
+            await until_down(leader, "n1")
+        assert probes == 6
+        assert not (await leader.node("n1")).status.answers
+        await register(leader, "n1")
+        assert (await leader.node("n1")).status.restarting_since == 0
+
+
+async def test_an_announced_restart_that_never_ends_marks_the_node_down(monkeypatch):
+    monkeypatch.setattr(module, "RESTART_GRACE", 0.0)
+    monkeypatch.setattr(module, "ANNOUNCED_RESTART_GRACE", 0.5)
+
+    async def answering(hosts):
+        return set(hosts)
+
+    async with leading(objects=[node("n1"), node("n2")]) as leader:
+        session, messages = await register(leader, "n1")
+        request = HeartbeatRequest(session_id=session.session_id, restarting=True)
+        await leader.dispatcher.heartbeat(request, peer("n1"))
+        await messages.aclose()
+        leader.dispatcher._answering = answering
+        async with run_concurrently(leader.dispatcher.watch_heartbeats()):
+            await until_down(leader, "n1")
+        assert (await leader.node("n1")).status.answers

@@ -1,0 +1,62 @@
+"""Keeps the tasks of a returning node that are still running and were not replaced elsewhere. Pure.
+
+When a node goes down its tasks are evicted, so that successors can start on other nodes. Some tasks have nowhere else
+to go: they are bound to the node by a volume or a constraint, or belong to a global service. Stopping those when the
+node returns would only start them again on the same node, so the eviction is undone. This is the one case in which a
+task's desired state goes back. The agent never sees it, because it happens in the transaction that registers the node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.objects import Service, Task, TaskState, alive
+from pyswarm.status.tasks import age_order, is_job, iteration_of, live, of_service, slot_key
+
+
+def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> None:
+    """Undo the eviction of the `running` tasks of a node, and remove the successors that still wait for a node.
+
+    The reconcilers run afterwards in the same commit. They stop a kept task again if the node has been drained, or a
+    constraint or a volume's home has changed in the meantime.
+    """
+    for task in sorted(tx.view.tasks_of_node(node_id), key=age_order):
+        service = tx.view.get(Service, task.service_id)
+        if task.id not in running or service is None or not _can_be_kept(tx.view, service, task):
+            continue
+        for successor in list(_successors(tx.view, task)):
+            tx.put(replace(successor, desired_state=TaskState.REMOVE))
+        desired = TaskState.COMPLETE if is_job(service) else TaskState.RUNNING
+        tx.put(replace(task, desired_state=desired, evicted=False))
+
+
+def _can_be_kept(view: View, service: Service, task: Task) -> bool:
+    if not task.evicted or task.desired_state != TaskState.SHUTDOWN or not alive(task.status.state):
+        return False
+    if service.pending_delete or service.spec.stopped:
+        return False
+    if any(each.status.state >= TaskState.ASSIGNED for each in _successors(view, task)):
+        return False
+    return not is_job(service) or _job_has_room(view, service, task)
+
+
+def _successors(view: View, task: Task) -> Iterator[Task]:
+    """Yield the newer tasks of the slot, except those that were evicted from the same node or never got one."""
+    for other in view.tasks_of_slot(task):
+        if other.id == task.id or other.meta.created_at < task.meta.created_at:
+            continue
+        placed = other.status.state >= TaskState.ASSIGNED and bool(other.node_id)
+        if live(other) or (placed and not (other.evicted and other.node_id == task.node_id)):
+            yield other
+
+
+def _job_has_room(view: View, service: Service, task: Task) -> bool:
+    """Return whether the task belongs to the job's current run, and keeping it respects `max_concurrent`."""
+    if (task.job_iteration or 0) != iteration_of(service):
+        return False
+    limit = service.spec.mode.max_concurrent if task.slot else 0
+    current = of_service(service, view.tasks_of_service(service.id))
+    return not limit or sum(live(each) and slot_key(each) != slot_key(task) for each in current) < limit
