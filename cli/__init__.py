@@ -1,1 +1,1 @@
-"""The command line, one file per noun; every import that costs is lazy."""
+"""The command-line interface, with one module per command group. Expensive imports are lazy."""

@@ -1,4 +1,4 @@
-"""What every command starts from: the global options, the connection they name, and output."""
+"""State shared by all commands: the global options, the connection that they select, and common output helpers."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ T = TypeVar("T")
 DEFAULT_STATE_DIR = "/var/lib/pyswarm"
 DEFAULT_RUN_DIR = "/run/pyswarm"
 SOCKET_NAME = "pyswarm.sock"
-"""The manager's local socket, in the run directory."""
+"""File name of the manager's local socket in the run directory."""
 
 
 def _clock() -> Clock:
@@ -37,7 +37,7 @@ def _clock() -> Clock:
 
 @dataclass(slots=True)
 class App:
-    """The global options as given; `context` and `host` exclude each other, host wins over environment."""
+    """The global options. `context` and `host` are mutually exclusive; `host` takes precedence over the environment."""
 
     host: str = ""
     context: str = ""
@@ -53,7 +53,7 @@ class App:
 
     @property
     def is_local(self) -> bool:
-        """Whether nothing names another manager than this machine's."""
+        """Return whether commands go to the manager on this machine."""
         from cli import context_store
 
         return not self.host and (self.context or context_store.current()) == context_store.DEFAULT
@@ -62,7 +62,7 @@ class App:
         return self.clock.now()
 
     def client(self, *, at_once: bool = False) -> Client:
-        """A connection to the manager that the options, the environment or the current context name; `at_once`: see
+        """Connect to the manager selected by the options, the environment or the current context. For `at_once`, see
         `Client.local`."""
         from cli import context_store
 
@@ -74,26 +74,27 @@ class App:
         return _connect(context_store.load(name).host, context_store.tls_of(name))
 
     def _local(self, at_once: bool) -> Client:
-        """This node's manager. Where nobody else starts it, this does; where it should run and does not, the error
-        says what its log says."""
+        """Connect to this node's manager, starting the daemons if no init system does. If the manager should be running
+        and is not, the error quotes its log."""
         from pyswarm.client import Client
 
         if os.geteuid() == 0 and not self.socket.exists() and (self.state_dir / "node.json").exists():
             from cli.machine import initializing
 
             if initializing.bring_back(self.state_dir):
-                warn("pyswarm's daemons did not run on this node: started them")
+                warn("the pyswarm daemons were not running on this node and have been started")
         try:
             return Client.local(self.socket, at_once=at_once)
         except Unavailable:
-            words = self._why_silent()
+            words = self._explain_no_manager()
             if not words:
                 raise
             raise Unavailable(words) from None
 
-    def _why_silent(self) -> str:
-        """Why no manager answers on this machine: it is a worker, was removed, or its manager does not run;
-        "" where the machine is no node, or this user may not look. Raises OSError when its disk cannot be written."""
+    def _explain_no_manager(self) -> str:
+        """Explain why no manager answers on this machine: the node is a worker, was removed, or its manager is not
+        running. Returns "" if the machine is not a node or this user cannot read its state. Raises OSError if the disk
+        is not writable."""
         from pyswarm.host import nodeconfig
 
         try:
@@ -106,21 +107,22 @@ class App:
             return trouble.text
         if config.role != "manager":
             managers = ", ".join(address.rpartition(":")[0] for address in config.managers)
-            more = f" (now it has no connection to them: {trouble.text})" if trouble.text else ""
+            more = f" (it is currently not connected to the managers: {trouble.text})" if trouble.text else ""
             return (
-                f"this node is a worker: run this on a manager ({managers}), or name one with --context{more}"
+                f"this node is a worker: run this command on a manager ({managers}), or select one with "
+                f"--context{more}"
             )
         return f"this node's manager does not run: {_manager_error(config)}"
 
     def run(self, work: Callable[[Client], Awaitable[T]]) -> T:
-        """`work` with a connection, in an event loop of its own."""
+        """Run `work` with a connection, in a new event loop."""
         import asyncio
 
         return asyncio.run(self._with_client(work))
 
     def run_at_once(self, work: Callable[[Client], Awaitable[T]]) -> T:
-        """The same for work that makes single calls, one after the other, and changes nothing: without an event loop,
-        which takes longer to start than the manager to answer, where the manager is on this machine."""
+        """Run read-only `work` that makes only sequential unary calls. With a local manager this needs no event loop,
+        which takes longer to start than the manager takes to answer."""
         from pyswarm.transport.sync_grpc import NotUnderstood
 
         if not self.is_local:
@@ -131,7 +133,7 @@ class App:
             return done.value
         except NotUnderstood:
             return self.run(work)
-        raise AssertionError("this command waits for more than single calls")
+        raise AssertionError("a read-only command may await only unary calls")
 
     async def _with_client(self, work: Callable[[Client], Awaitable[T]], *, at_once: bool = False) -> T:
         async with self.client(at_once=at_once) as client:
@@ -146,12 +148,12 @@ def _connection_error(error: Unreachable, target: str) -> Unavailable:
     address = target.rpartition("///")[2].removeprefix("ipv4:").removeprefix("ipv6:")
     if isinstance(error, Untrusted):
         return Unavailable(
-            f"the manager at {address} is not of the root CA that this context was made with: if that was replaced "
-            "(`pyswarm ca --rotate`), make the context anew with `pyswarm context export` on a manager; if not, "
-            "somebody is in between"
+            f"the certificate of the manager at {address} is not signed by this context's root CA. If the "
+            "CA was rotated (`pyswarm ca --rotate`), export the context again on a manager (`pyswarm "
+            "context export`). Otherwise the connection is being intercepted"
         )
     return Unavailable(
-        f"cannot connect to a manager at {address}: is it running, and the port open? ({error})"
+        f"cannot connect to a manager at {address}: check that it is running and that the port is open ({error})"
     )
 
 
@@ -164,17 +166,17 @@ def _connect(host: str, tls: Any) -> Client:
     if scheme == "unix":
         return Client.local(Path(rest))
     if scheme != "tcp" or not rest:
-        raise Invalid(f"invalid host {host!r}: write unix:///path/to/socket or tcp://address:port")
+        raise Invalid(f"invalid host {host!r}: use unix:///path/to/socket or tcp://address:port")
     if tls is None:
         raise Invalid(
-            f"{host}: a far manager needs a client certificate: make a context for it with "
-            "`pyswarm context create` and name that with --context"
+            f"{host}: a remote manager requires a client certificate: create a context for it with `pyswarm "
+            "context create` and select it with --context"
         )
     return Client(_target(rest), tls=tls)
 
 
 def _target(addresses: str) -> str:
-    """gRPC's name for `host:port[,host:port...]`."""
+    """Convert `host:port[,host:port...]` to a gRPC target."""
     import ipaddress
 
     first = addresses.split(",")[0].rpartition(":")[0].strip("[]")
@@ -195,7 +197,7 @@ def connected(
 def read_only(
     command: Callable[Concatenate[Client, P], Awaitable[None]],
 ) -> Callable[P, None]:
-    """The same for a command that only looks: see `App.run_at_once`."""
+    """Like `connected`, for a command that changes nothing. See `App.run_at_once`."""
     return _callback(command, App.run_at_once)
 
 
@@ -211,35 +213,47 @@ def _callback(
 
 
 def current_app() -> App:
-    """The App of the command that is running."""
+    """Return the App of the running command."""
     app = click.get_current_context().find_object(App)
-    assert app is not None, "main() puts it there"
+    assert app is not None, "the root command creates the App"
     return app
 
 
 def warn(text: str) -> None:
-    """One line on standard error."""
+    """Print one line to standard error."""
     click.echo(text, err=True)
 
 
 def is_terminal() -> bool:
-    """Whether standard error and output are a terminal that can be redrawn."""
+    """Return whether standard output is a terminal that can be redrawn."""
     return os.isatty(1) and os.environ.get("TERM", "dumb") != "dumb"
 
 
 filter_option = click.option(
-    "-f", "--filter", "filters", multiple=True, metavar="KEY=VALUE", help="Only what matches."
+    "-f",
+    "--filter",
+    "filters",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Filter output based on the conditions provided.",
 )
 prune_filter_option = click.option(
-    "--filter", "filters", multiple=True, metavar="KEY=VALUE", help="Only what matches."
+    "--filter",
+    "filters",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Only remove objects that match the filter.",
 )
 format_option = click.option(
-    "--format", default="", metavar="FORMAT", help="table, json, yaml, 'table TEMPLATE' or a Go template."
+    "--format",
+    default="",
+    metavar="FORMAT",
+    help="Output format: table, json, yaml, 'table TEMPLATE' or a Go template.",
 )
 inspect_format_option = click.option(
-    "-f", "--format", default="", metavar="FORMAT", help="json, yaml or a Go template."
+    "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
 )
-no_trunc_option = click.option("--no-trunc", is_flag=True, help="Do not cut ids and texts short.")
+no_trunc_option = click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
 
 
 def quiet_option(help: str = "Only display IDs.") -> Callable[[Callable[..., Any]], Callable[..., Any]]:
@@ -253,7 +267,7 @@ task_options = option_set(
     no_trunc_option,
     quiet_option("Only display task IDs."),
 )
-"""What every list of tasks takes: filters, and how the rows are shown (see `service.show_tasks`)."""
+"""The filter and format options of every command that lists tasks (see `service.show_tasks`)."""
 
 
 def _manager_error(config: NodeConfig) -> str:
@@ -263,12 +277,12 @@ def _manager_error(config: NodeConfig) -> str:
     lines = startup.log_tail(config.state, "manager", systemd=config.service_manager == "systemd", lines=1)
     _, _, text = "".join(lines).partition(" error ")
     log = daemons.log_location(config, "manager")
-    return text or f"it starts, or was stopped: try again in a moment, and see {log}"
+    return text or f"it is still starting or was stopped. Try again in a moment, and check {log}"
 
 
 def _check_disk(state: Path) -> None:
-    """Raise the OSError of a disk that is full or broken, which keeps the daemons from starting: nothing but a write
-    shows the latter."""
+    """Raise OSError if the disk is full or read-only, which keeps the daemons from starting. Only a write attempt
+    reveals a read-only disk."""
     import tempfile
 
     try:

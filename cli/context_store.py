@@ -1,9 +1,8 @@
-"""Named connections to far managers: a directory each, with the address and the client certificate.
+"""Stores contexts: named connections to remote managers, each with an address and a client certificate.
 
-`$PYSWARM_CONFIG` (else `~/.pyswarm`) holds `config.json` with the current one's name, and
-`contexts/NAME/{meta.json,ca.pem,cert.pem,key.pem}`. Directories are 0700 and keys 0600. The context
-`default` is the local manager's socket and has no directory.
-"""
+`$PYSWARM_CONFIG` (default `~/.pyswarm`) holds `config.json`, with the name of the current context, and
+`contexts/NAME/{meta.json,ca.pem,cert.pem,key.pem}`. Directories have mode 0700 and keys 0600. The context `default` is
+the local manager's socket and has no directory."""
 
 from __future__ import annotations
 
@@ -40,19 +39,21 @@ class Stored:
 
 
 def home() -> Path:
-    """Where contexts are kept."""
+    """Return the directory in which contexts are stored."""
     configured = os.environ.get("PYSWARM_CONFIG")
     return Path(configured) if configured else Path.home() / ".pyswarm"
 
 
 def _directory(name: str) -> Path:
     if not re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.+-]*", name):
-        raise Invalid(f"context name {name!r} is invalid: use letters, digits, and _ . + - after the first")
+        raise Invalid(
+            f"context name {name!r} is invalid: start with a letter or digit, followed by letters, digits or _ . + -"
+        )
     return home() / "contexts" / name
 
 
 def current() -> str:
-    """Name of the context in use: $PYSWARM_CONTEXT, else what `context use` chose, else `default`."""
+    """Return the name of the current context: $PYSWARM_CONTEXT, else the one set by `context use`, else `default`."""
     chosen = os.environ.get("PYSWARM_CONTEXT")
     if chosen:
         return chosen
@@ -66,7 +67,7 @@ def current() -> str:
 
 
 def load(name: str) -> Context:
-    """The context of that name. Raises NotFound."""
+    """Load a context by name. Raises NotFound."""
     try:
         found = json.loads((_directory(name) / "meta.json").read_text())
     except FileNotFoundError:
@@ -75,7 +76,7 @@ def load(name: str) -> Context:
 
 
 def tls_of(name: str) -> TLS:
-    """The client certificate of a context, for `pyswarm.client.Client`."""
+    """Load a context's TLS credentials for `pyswarm.client.Client`."""
     from pyswarm.transport.rpc import TLS
 
     place = _directory(load(name).name)
@@ -87,20 +88,20 @@ def tls_of(name: str) -> TLS:
 
 
 def names() -> list[str]:
-    """All contexts, `default` first."""
+    """Return the names of all contexts, `default` first."""
     place = home() / "contexts"
     found = sorted(each.name for each in place.iterdir()) if place.is_dir() else []
     return [DEFAULT, *found]
 
 
 def stored(name: str) -> Stored:
-    """A context with its certificates. Raises NotFound, and Invalid for one that is incomplete."""
+    """Load a context with its certificates. Raises NotFound, or Invalid if it is incomplete."""
     context, tls = load(name), tls_of(name)
     return Stored(context, tls.ca, tls.cert, tls.key)
 
 
 def create(new: Stored) -> None:
-    """Store a new context. Raises Conflict if there is one of that name."""
+    """Store a new context. Raises Conflict if the name is taken."""
     name = new.context.name
     if name == DEFAULT or _directory(name).exists():
         raise Conflict(f"context {name!r} already exists")
@@ -110,7 +111,7 @@ def create(new: Stored) -> None:
 
 
 def update(new: Stored) -> None:
-    """Store a context over the one of that name."""
+    """Overwrite the stored context of the same name."""
     place = _directory(new.context.name)
     for name, data in (("ca.pem", new.ca), ("cert.pem", new.cert), ("key.pem", new.key)):
         _write(place / name, data)
@@ -124,29 +125,29 @@ def _write(path: Path, data: bytes) -> None:
 
 
 def packed(context: Stored) -> bytes:
-    """A context as one file, for another machine."""
+    """Serialize a context to a single file, for import on another machine."""
     parts = {"ca": context.ca.decode(), "cert": context.cert.decode(), "key": context.key.decode()}
     return json.dumps({**asdict(context.context), **parts}, indent=1).encode() + b"\n"
 
 
 def unpacked(data: bytes) -> Stored:
-    """The inverse. Raises Invalid for anything else."""
+    """Parse a file written by `packed`. Raises Invalid for any other data."""
     try:
         found = cast("dict[str, str]", json.loads(data))
         context = Context(found["name"], found["host"], found.get("description", ""))
         return Stored(context, found["ca"].encode(), found["cert"].encode(), found["key"].encode())
     except (ValueError, KeyError, TypeError, AttributeError):
         raise Invalid(
-            "this is not a context: make one with `pyswarm context export NAME` on a manager"
+            "the file is not a pyswarm context: create one with `pyswarm context export NAME` on a manager"
         ) from None
 
 
 def write_new(path: Path, data: bytes) -> None:
-    """Write a file that nobody else may read. Raises Conflict rather than overwrite one."""
+    """Write a file that only its owner can read. Raises Conflict if the file exists."""
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     except FileExistsError:
-        raise Conflict(f"{path} exists already: name another file") from None
+        raise Conflict(f"{path} already exists: choose another file name") from None
     with open(descriptor, "wb") as file:
         file.write(data)
 

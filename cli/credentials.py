@@ -1,4 +1,4 @@
-"""Registry credentials, kept where docker keeps them: its config.json and its credential helpers."""
+"""Registry credentials, stored where Docker stores them: in its config.json or a credential helper."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ HELPER_TIMEOUT = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """A user of a registry: a password, or an identity token."""
+    """Credentials for a registry: a user name and password, or an identity token."""
 
     username: str = ""
     password: str = ""
@@ -29,7 +29,7 @@ class Login:
 
 
 def config_path() -> Path:
-    """Docker's configuration file of this user."""
+    """Return the path of this user's Docker configuration file."""
     return Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker") / "config.json"
 
 
@@ -40,9 +40,9 @@ def _read() -> dict[str, Any]:
     except FileNotFoundError:
         return {}
     except (OSError, ValueError) as error:
-        raise Invalid(f"cannot read docker's configuration {path}: {error}") from None
+        raise Invalid(f"cannot read the Docker configuration {path}: {error}") from None
     if not isinstance(found, dict):
-        raise Invalid(f"cannot read docker's configuration {path}: it is not a JSON object")
+        raise Invalid(f"cannot read the Docker configuration {path}: it is not a JSON object")
     return cast("dict[str, Any]", found)
 
 
@@ -68,9 +68,11 @@ def _call(helper: str, verb: str, stdin: str) -> str:
             [program, verb], input=stdin, capture_output=True, text=True, timeout=HELPER_TIMEOUT, check=False
         )
     except FileNotFoundError:
-        raise Invalid(f"{program}, which {config_path()} names, is not installed") from None
+        raise Invalid(
+            f"the credential helper {program}, configured in {config_path()}, is not installed"
+        ) from None
     except subprocess.TimeoutExpired:
-        raise Invalid(f"{program} {verb} gave no answer within {HELPER_TIMEOUT:.0f} s") from None
+        raise Invalid(f"{program} {verb} did not respond within {HELPER_TIMEOUT:.0f} s") from None
     if done.returncode:
         text = (done.stdout or done.stderr).strip()
         if "not found" in text:
@@ -80,7 +82,7 @@ def _call(helper: str, verb: str, stdin: str) -> str:
 
 
 def find(server: str) -> Login:
-    """The login for a registry; an empty one when there is none."""
+    """Return the login for a registry, or an empty Login if there is none."""
     config, name = _read(), key(server)
     helper = _helper(config, name)
     if helper:
@@ -105,12 +107,12 @@ def _decoded(entry: Mapping[str, str]) -> Login:
     try:
         user, _, password = base64.b64decode(entry["auth"]).decode().partition(":")
     except ValueError as error:
-        raise Invalid(f"a login in {config_path()} is damaged: {error}") from None
+        raise Invalid(f"a login in {config_path()} is corrupt: {error}") from None
     return Login(username=user, password=password.rstrip("\0"), token=token)
 
 
 def store(server: str, login: Login) -> bool:
-    """Keep a login; returns whether a helper keeps it (if not, the file has it unencrypted)."""
+    """Store a login. Returns whether a credential helper holds it; otherwise it is in the file, unencrypted."""
     config, name = _read(), key(server)
     helper = _helper(config, name)
     auths = dict(cast("Mapping[str, Any]", config.get("auths") or {}))
@@ -129,7 +131,7 @@ def store(server: str, login: Login) -> bool:
 
 
 def erase(server: str) -> bool:
-    """Forget a login; returns whether there was one."""
+    """Remove a login. Returns whether there was one."""
     config, name = _read(), key(server)
     auths = dict(cast("Mapping[str, Any]", config.get("auths") or {}))
     known = [each for each in auths if key(each) == name]
@@ -145,7 +147,7 @@ def erase(server: str) -> bool:
 
 
 def registry_auths() -> dict[str, str]:
-    """The same for every registry that there is a login for: a build may need any of them."""
+    """Return the X-Registry-Auth value for every registry with a login, since a build may need any of them."""
     config = _read()
     servers = dict.fromkeys(key(each) for name in ("auths", "credHelpers") for each in config.get(name) or {})
     found = {server: _header(server) for server in servers}
@@ -153,7 +155,7 @@ def registry_auths() -> dict[str, str]:
 
 
 def registry_auth(image: str) -> str:
-    """The value of X-Registry-Auth for an image's registry; "" when there is no login for it."""
+    """Return the X-Registry-Auth value for an image's registry, or "" if there is no login for it."""
     registry = registry_of(image)
     return _header(key(registry)) if registry else ""
 

@@ -1,4 +1,4 @@
-"""Command groups that know their commands' names and one-line help, and import a command when it is used."""
+"""Lazy command groups, which know each command's name and one-line help and import the command only when it is used."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SECTION = "Commands"
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A command that is not imported yet: `module:attribute`, its line in `--help`, its section."""
+    """A command that is not imported yet: its `module:attribute`, and its line and section in `--help`."""
 
     target: str
     help: str
@@ -29,25 +29,25 @@ class Entry:
 
 
 ALIASES: Mapping[str, str] = {"list": "ls", "remove": "rm"}
-"""docker's other names for the commands of every noun."""
+"""Docker's aliases, valid in every command group."""
 
 _BOOLEAN = re.compile(r"(--[a-z][a-z0-9-]*)=(true|false|t|f|1|0)", re.IGNORECASE)
 
 
 class GoCommand(click.Command):
-    """A command whose boolean flags may be written as Go's are: `--detach=false`, `--init=true`."""
+    """A command that accepts Go-style boolean flags: `--detach=false`, `--init=true`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         own = len(args) if ctx.allow_interspersed_args else self._first_argument(args)
         return super().parse_args(ctx, [*self._rewritten(args[:own]), *args[own:]])
 
     def _first_argument(self, args: list[str]) -> int:
-        """The place of the first word that is neither an option nor its value: the flags after it are a container's."""
+        """Return the index of the first positional argument. Flags after it belong to the container's command."""
         options = (each for each in self.params if isinstance(each, click.Option))
         valued = {name for option in options if not option.is_flag for name in option.opts}
         at = 0
         while at < len(args) and (word := args[at]).startswith("-"):
-            if not word.startswith("--"):  # `-itu` is `-u` here, and `-itume` is `-ume`
+            if not word.startswith("--"):  # reduce `-itu` to `-u`, and `-itume` to `-ume`
                 word = "-" + "".join(dropwhile(lambda letter: f"-{letter}" not in valued, word[1:]))
             at += 2 if word in valued else 1
         return at
@@ -74,7 +74,7 @@ class GoCommand(click.Command):
 
 
 class LazyGroup(click.Group):
-    """A group over a table of entries; listing and helping import none of them."""
+    """A command group defined by a table of entries. Listing the commands or printing help imports none of them."""
 
     command_class = GoCommand
 
@@ -86,8 +86,8 @@ class LazyGroup(click.Group):
         meant: Mapping[str, str] | None = None,
         **kwargs: Any,
     ) -> None:
-        """`aliases` are further names of commands (`down` for `rm`, `run` for `container run`), which `--help` does
-        not list; `meant` are commands to name to who types something else."""
+        """`aliases` are additional command names that `--help` does not list (`down` for `rm`, `run` for `container
+        run`). `meant` maps an unknown command name to the command to suggest."""
         self.meant: Mapping[str, str] = meant or {}
         super().__init__(*args, **kwargs)
         self.entries: Mapping[str, Entry] = entries or {}
@@ -105,7 +105,7 @@ class LazyGroup(click.Group):
         return cast("click.Command", getattr(importlib.import_module(module), attribute))
 
     def _alias(self, ctx: click.Context, name: str) -> click.Command | None:
-        """The command that is meant by one of docker's other names; it may be a group's."""
+        """Resolve an alias to its command, which may be in a subgroup."""
         words = self.aliases.get(name, "").split()
         found: click.Command | None = self if words else None
         for word in words:
@@ -118,15 +118,15 @@ class LazyGroup(click.Group):
         try:
             return super().resolve_command(ctx, args)
         except click.UsageError as error:
-            near = self._near(ctx, args)
+            near = self._suggestion(ctx, args)
             if not near:
                 raise
             raise click.UsageError(
                 f"{error.message.partition(' Did you mean')[0]} Did you mean {near!r}?", ctx
             ) from None
 
-    def _near(self, ctx: click.Context, args: list[str]) -> str | None:
-        """What somebody meant who typed these words."""
+    def _suggestion(self, ctx: click.Context, args: list[str]) -> str | None:
+        """Return the command to suggest for unknown arguments, if any."""
         if args[:1] == ["docker"]:
             return " ".join(args[1:])
         return self.meant.get(args[0]) or _nearest(args[0], self.list_commands(ctx)) if args else None
@@ -160,7 +160,7 @@ def _nearest(word: str, names: list[str]) -> str | None:
 
 
 def option_set(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
-    """Several options as one decorator, in the order that `--help` shows them in."""
+    """Combine several options into one decorator. `--help` lists them in the order given."""
 
     def decorate(command: Command) -> Command:
         for option in reversed(options):
@@ -171,7 +171,8 @@ def option_set(*options: Callable[[Any], Any]) -> Callable[[Command], Command]:
 
 
 def refused(name: str, why: str) -> click.Command:
-    """A command of docker's that pyswarm has not: it says why, and what to do in its place."""
+    """Return a hidden stand-in for an unsupported Docker command. Running it fails with the reason and an
+    alternative."""
 
     @click.command(
         name,
@@ -189,7 +190,7 @@ def refused(name: str, why: str) -> click.Command:
 
 
 def refused_option(*names: str, why: str, flag: bool = False) -> Callable[[Command], Command]:
-    """An option of docker's that pyswarm has not: given, it says why."""
+    """Return a hidden stand-in for an unsupported Docker option. Using it fails with the reason."""
 
     def refuse(ctx: click.Context, option: click.Parameter, value: object) -> None:
         del ctx
@@ -208,5 +209,5 @@ def refused_option(*names: str, why: str, flag: bool = False) -> Callable[[Comma
 
 
 def needless_option(*names: str) -> Callable[[Command], Command]:
-    """A boolean option of docker's that asks for what is so anyhow."""
+    """Return a hidden Docker flag that is accepted and ignored, because it asks for what pyswarm always does."""
     return click.option(*names, is_flag=True, hidden=True, expose_value=False)

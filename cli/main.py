@@ -1,7 +1,7 @@
-"""`pyswarm`: the root command, the global options, and errors as text and exit codes.
+"""The `pyswarm` root command: global options, error output and exit codes.
 
-Exit codes: 0, 1 for what went wrong, 2 for wrong usage, 130 for an interrupt; `exec` passes on its command's.
-"""
+Exit codes: 0 for success, 1 for an error, 2 for incorrect usage, 130 for an interrupt. `exec` exits with the code of
+its command."""
 
 from __future__ import annotations
 
@@ -20,24 +20,22 @@ from pyswarm import __version__
 
 _MAIN, _NOUNS, _ALONE = "Common Commands", "Management Commands", "Commands"
 _ENTRIES = {
-    "setup": Entry("cli.machine.setup:setup", "Install what this machine lacks to be a node", _MAIN),
-    "init": Entry("cli.commands.cluster:init", "Start a cluster on this machine", _MAIN),
+    "setup": Entry("cli.machine.setup:setup", "Install the packages that a node needs", _MAIN),
+    "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine", _MAIN),
     "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager", _MAIN),
     "start": Entry("cli.commands.cluster:start", "Start the daemons of this node after a reboot", _MAIN),
-    "upgrade": Entry(
-        "cli.commands.upgrade:upgrade", "Take the cluster to another version, while it works", _MAIN
-    ),
+    "upgrade": Entry("cli.commands.upgrade:upgrade", "Upgrade the cluster while it keeps running", _MAIN),
     "leave": Entry("cli.commands.cluster:leave", "Leave the cluster", _MAIN),
-    "backup": Entry("cli.commands.backup:backup", "Save the cluster's state in a file", _MAIN),
-    "restore": Entry("cli.commands.backup:restore", "Start a cluster from a backup", _MAIN),
+    "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file", _MAIN),
+    "restore": Entry("cli.commands.backup:restore", "Restore a cluster from a backup", _MAIN),
     "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens", _MAIN),
-    "ca": Entry("cli.commands.trust:ca", "Show or replace the root CA", _MAIN),
+    "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA", _MAIN),
     "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager", _MAIN),
     "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key", _MAIN),
-    "why": Entry("cli.commands.why:why", "Tell what is wrong with a service, task, node or stack", _MAIN),
-    "doctor": Entry("cli.machine.doctor:doctor", "Examine this machine, or all nodes", _MAIN),
-    "ui": Entry("cli.commands.ui:ui", "Open the cluster's web page", _MAIN),
-    "top": Entry("cli.commands.top:top", "Show what nodes and services use, live", _MAIN),
+    "why": Entry("cli.commands.why:why", "Explain what is wrong with a service, task, node or stack", _MAIN),
+    "doctor": Entry("cli.machine.doctor:doctor", "Check this machine, or all nodes, for problems", _MAIN),
+    "ui": Entry("cli.commands.ui:ui", "Open the cluster's web UI", _MAIN),
+    "top": Entry("cli.commands.top:top", "Show live resource usage of nodes and services", _MAIN),
     "ps": Entry("cli.commands.task:ps", "List the cluster's containers", _MAIN),
     "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task", _MAIN),
     "exec": Entry("cli.commands.execute:exec_command", "Execute a command in a running task", _MAIN),
@@ -55,18 +53,20 @@ _ENTRIES = {
     "volume": Entry("cli.commands.volume:volume", "Manage volumes", _NOUNS),
     "secret": Entry("cli.commands.secret:secret", "Manage secrets", _NOUNS),
     "config": Entry("cli.commands.config:config", "Manage configs", _NOUNS),
-    "image": Entry("cli.commands.image:image", "Manage the images of the nodes", _NOUNS),
+    "image": Entry("cli.commands.image:image", "Manage images on the nodes", _NOUNS),
     "compose": Entry("cli.compose.group:compose", "Run a Compose project on one node", _NOUNS),
     "context": Entry("cli.commands.context:context", "Manage connections to clusters", _NOUNS),
     "swarm": Entry("cli.commands.swarm:swarm", "Manage the cluster: update, ca, init, join ...", _NOUNS),
-    "lab": Entry("cli.commands.lab:lab", "Make a cluster of many machines on this one", _NOUNS),
-    "user": Entry("cli.commands.user:user", "Manage the people who may use the cluster", _NOUNS),
-    "system": Entry("cli.commands.system:system", "Manage the cluster as a whole", _NOUNS),
-    "container": Entry("cli.commands.container:container", "Look into the cluster's containers", _NOUNS),
+    "lab": Entry("cli.commands.lab:lab", "Run a multi-node test cluster on this machine", _NOUNS),
+    "user": Entry("cli.commands.user:user", "Manage users and their roles", _NOUNS),
+    "system": Entry(
+        "cli.commands.system:system", "Show cluster-wide information and free disk space", _NOUNS
+    ),
+    "container": Entry("cli.commands.container:container", "Manage the cluster's containers", _NOUNS),
     "build": Entry("cli.commands.image:build", "Build an image from a Dockerfile", _ALONE),
     "history": Entry("cli.commands.image_files:history", "Show the history of an image", _ALONE),
     "images": Entry("cli.commands.image:list_images", "List images", _ALONE),
-    "import": Entry("cli.commands.image_files:take", "Make an image of a tarball", _ALONE),
+    "import": Entry("cli.commands.image_files:take", "Create an image from a tarball", _ALONE),
     "inspect": Entry(
         "cli.commands.inspect_any:inspect", "Return low-level information on any object", _ALONE
     ),
@@ -76,8 +76,8 @@ _ENTRIES = {
     "push": Entry("cli.commands.image:push", "Upload an image to a registry", _ALONE),
     "rmi": Entry("cli.commands.image:remove", "Remove one or more images", _ALONE),
     "save": Entry("cli.commands.image_files:save", "Save images to a tar archive", _ALONE),
-    "stats": Entry("cli.commands.container:stats", "Display what containers use", _ALONE),
-    "tag": Entry("cli.commands.image:tag", "Give an image another name", _ALONE),
+    "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers", _ALONE),
+    "tag": Entry("cli.commands.image:tag", "Add a tag to an image", _ALONE),
 }
 _ALIASES = {
     name: f"container {name}"
@@ -87,7 +87,7 @@ _ALIASES = {
         *("cp", "diff", "export", "port", "rename", "wait"),
     )
 }
-"""Refused with the reason."""
+"""Docker's top-level container commands. Those that pyswarm does not support fail with the reason."""
 _MEANT = {
     "deploy": "stack deploy",
     "up": "compose up",
@@ -107,7 +107,7 @@ _MEANT = {
     "rollback": "service rollback",
     "drain": "node update",
 }
-"""Words that people try, and the commands that do it."""
+"""Maps commands that users are likely to try to the command to suggest."""
 _LEVELS = ("debug", "info", "warning", "error", "fatal")
 
 
@@ -118,11 +118,15 @@ _LEVELS = ("debug", "info", "warning", "error", "fatal")
     meant=_MEANT,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 110},
 )
-@click.option("-c", "--context", default="", envvar="PYSWARM_CONTEXT", help="Connection to use.")
+@click.option("-c", "--context", default="", envvar="PYSWARM_CONTEXT", help="Name of the context to use.")
 @click.option(
-    "-H", "--host", default="", envvar="PYSWARM_HOST", help="Manager: unix:///path or tcp://host:port."
+    "-H",
+    "--host",
+    default="",
+    envvar="PYSWARM_HOST",
+    help="Manager to connect to: unix:///path or tcp://host:port.",
 )
-@click.option("-D", "--debug", is_flag=True, help="Show where an error came from.")
+@click.option("-D", "--debug", is_flag=True, help="Enable debug logging and show tracebacks.")
 @click.option("-l", "--log-level", default="warning", type=click.Choice(_LEVELS), help="Logging level.")
 @click.option("--state-dir", default="", envvar="PYSWARM_STATE_DIR", hidden=True)
 @click.option("--run-dir", default="", envvar="PYSWARM_RUN_DIR", hidden=True)
@@ -131,7 +135,7 @@ _LEVELS = ("debug", "info", "warning", "error", "fatal")
 def cli(
     ctx: click.Context, context: str, host: str, debug: bool, log_level: str, state_dir: str, run_dir: str
 ) -> None:
-    """Compose files on a cluster of Linux machines."""
+    """A container orchestrator that runs Compose files on a cluster of Linux machines."""
     from cli.app import DEFAULT_RUN_DIR, DEFAULT_STATE_DIR, App
 
     if ctx.obj is None:
@@ -148,24 +152,24 @@ def cli(
 
 
 def main(args: Sequence[str] | None = None) -> NoReturn:
-    """The console script."""
+    """Run the command line and exit. This is the console script's entry point."""
     code = run(sys.argv[1:] if args is None else list(args))
     if "asyncio" not in sys.modules:
-        _leave(code)
+        _exit_immediately(code)
     sys.exit(code)
 
 
-def _leave(code: int) -> None:
-    """End here and now where a command has only looked. Python takes a tenth of such a command's time to take itself
-    apart."""
-    with contextlib.suppress(OSError, ValueError):  # what Python says of a closed output, it is to say itself
+def _exit_immediately(code: int) -> None:
+    """Exit immediately after a read-only command. Normal interpreter shutdown would add a tenth to its run time."""
+    # If the output is closed, exit normally so that Python reports it
+    with contextlib.suppress(OSError, ValueError):
         sys.stdout.flush()
         sys.stderr.flush()
         os._exit(code)
 
 
 def run(args: Sequence[str], obj: object = None) -> int:
-    """One command line; returns its exit code."""
+    """Run one command line and return its exit code."""
     if args[:1] == ["help"]:
         args = [*args[1:], "--help"]
     try:
@@ -192,16 +196,17 @@ def run(args: Sequence[str], obj: object = None) -> int:
 
 _DISK_TROUBLE = {
     errno.ENOSPC: ": free some space and try again",
-    errno.EROFS: ": see the kernel's log (`dmesg`), repair the disk and mount it again",
+    errno.EROFS: ": check the kernel log (`dmesg`), repair the disk and mount it again",
 }
-"""What to do about errors that are no program's fault."""
+"""Hints for errors caused by the disk rather than by pyswarm."""
 
 
 _NOT_ALLOWED = (errno.EACCES, errno.EPERM)
 
 
 def _failed(error: Exception, debug: bool) -> int:
-    """An error as lines on standard error. One that pyswarm did not raise on purpose names its class."""
+    """Print an error to standard error and return the exit code. An unexpected exception is printed with its class
+    name."""
     from pyswarm.errors import PyswarmError
 
     if debug:

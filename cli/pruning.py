@@ -1,4 +1,4 @@
-"""What the `prune` commands share: the question before, and the filters that were given."""
+"""Shared by the `prune` commands: the confirmation prompt and the filters."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from pyswarm.docker.pruning import Chosen
 
 
 def confirmed(warning: str, force: bool) -> bool:
-    """Whether to go on: with --force without a question. To say no is no error, as with docker."""
+    """Ask for confirmation unless `force` is set, and return whether to proceed. As in Docker, declining is not an
+    error."""
     if force:
         return True
     click.echo(f"WARNING! This will remove {warning}")
@@ -20,11 +21,11 @@ def confirmed(warning: str, force: bool) -> bool:
 
 
 def chosen(filters: Sequence[str], now: float, *, until: bool = True) -> Chosen:
-    """Read `--filter`s. Raises Invalid for others than docker's."""
+    """Parse the `--filter` values. Raises Invalid for filters that Docker does not have."""
     return pruning.chosen(values.filters(filters), now, until=until)
 
 
 def tell(kind: str, deleted: Sequence[str]) -> None:
-    """Name what has gone, if anything has."""
+    """Print the names of the deleted objects, if any."""
     if deleted:
         click.echo(f"Deleted {kind}:\n" + "".join(f"{name}\n" for name in deleted))

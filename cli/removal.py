@@ -1,4 +1,4 @@
-"""Waiting until what was removed is gone: not for nodes that are down, and not for ever for those that are up."""
+"""Waits for removed objects to disappear. Nodes that are down are skipped, and the wait for the others is bounded."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ if TYPE_CHECKING:
 
 GRACE_PERIOD = 10.0
 PATIENCE = 60.0
-"""Seconds that a container may take beyond its grace period: by then its node has killed it, if it can."""
+"""Seconds that a container may take beyond its stop grace period. By then a working node has killed it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """What there still is of a stack, or of some of its services."""
+    """The objects that remain of a stack, or of some of its services."""
 
     services: tuple[str, ...]
     tasks: tuple[Task, ...]
     networks: tuple[str, ...]
     down: tuple[str, ...] = ()
-    """Host names of nodes that are down and had tasks of it: they stop them when they are back."""
+    """Hostnames of nodes that are down and still have tasks of the stack. They stop these tasks when they return."""
 
     @property
     def names(self) -> str:
-        """`service shop_web, task shop_web.1, network shop_default`."""
+        """List the remaining objects: `service shop_web, task shop_web.1, network shop_default`."""
         tasks = sorted(f"task {each.service_name}.{each.slot or each.node_id[:12]}" for each in self.tasks)
         return ", ".join(
             [*(f"service {each}" for each in self.services), *tasks, *(f"network {n}" for n in self.networks)]
@@ -43,8 +43,8 @@ class Left:
 async def until_gone(
     client: Client, stack: str, timeout: float | None = None, services: Collection[str] | None = None
 ) -> None:
-    """Return when the stack's services, tasks and networks are gone, or those of these `services` (ids) alone. Raises
-    Conflict with what is left after `timeout`, or when a node does not stop a container."""
+    """Wait until the stack's services, tasks and networks are gone, or only the `services` (ids) and their tasks.
+    Raises Conflict, listing what remains, after `timeout` or when a node fails to stop a container."""
     loop = asyncio.get_running_loop()
     began = changed = loop.time()
     before = ""
@@ -56,26 +56,26 @@ async def until_gone(
         if left.names != before:
             before, changed = left.names, now
         if timeout is not None and now - began >= timeout:
-            raise Conflict(f"stack {stack} is not gone after {timeout:g} s: left are {left.names}")
-        if timeout is None and now - changed >= _patience(left.tasks):
+            raise Conflict(f"stack {stack} is not removed after {timeout:g} s; still present: {left.names}")
+        if timeout is None and now - changed >= _stop_timeout(left.tasks):
             raise Conflict(
-                f"stack {stack} is not gone, and nothing has changed for {now - changed:.0f} s: left are {left.names}. "
-                "The managers go on; look at the nodes of these tasks (`pyswarm stack ps`), or remove a node that does "
-                "not answer with `pyswarm node rm --force`"
+                f"the removal of stack {stack} has made no progress for {now - changed:.0f} s; still "
+                f"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
+                "stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
             )
         await client.news(("label", f"{STACK_LABEL}={stack}"))
     for node in left.down:
-        warn(f"{node} is down: what runs there of {stack} is stopped when it is back")
+        warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
 
 
-def _patience(tasks: Sequence[Task]) -> float:
-    """Seconds that the slowest of the containers may take to stop."""
+def _stop_timeout(tasks: Sequence[Task]) -> float:
+    """Return the number of seconds that the slowest container may take to stop."""
     periods = (each.spec.container.stop_grace_period for each in tasks)
     return PATIENCE + max((GRACE_PERIOD if each is None else each for each in periods), default=0.0)
 
 
 async def heard_of(client: Client, tasks: Sequence[Task]) -> list[Task]:
-    """The tasks without those whose nodes are down: what became of them nobody can say."""
+    """Return the tasks except those on nodes that are down, whose state is unknown."""
     if not tasks:
         return []
     nodes = {each.id: each for each in await client.nodes()}

@@ -1,4 +1,4 @@
-"""Signals to this process, heard by its event loop for a while."""
+"""Temporary signal handlers on the event loop."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ INTERRUPTS = (SIGINT, SIGTERM)
 
 @contextmanager
 def handling(signals: Sequence[Signals], handler: Callable[[Signals], None]) -> Generator[None]:
-    """While the block runs, these signals go to `handler`."""
+    """Route these signals to `handler` while the block runs."""
     loop = asyncio.get_running_loop()
     for each in signals:
         loop.add_signal_handler(each, handler, each)

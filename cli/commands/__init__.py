@@ -1,1 +1,1 @@
-"""The commands, one module per noun. `cli.main` imports a module only when its command is used."""
+"""The commands, one module per command group. `cli.main` imports a module only when its command is used."""

@@ -1,4 +1,5 @@
-"""`pyswarm init`, `leave`, `join-token`, `info`, `version`: the cluster and this machine's part in it."""
+"""`pyswarm init`, `leave`, `join-token`, `info` and `version`: commands for the cluster and this machine's
+membership."""
 
 from __future__ import annotations
 
@@ -27,14 +28,14 @@ JOIN_HINT = """To add a {role} to this swarm, run the following command:
 
     pyswarm join --token {token} {address}
 
-On a machine that has no pyswarm yet, first:
+If pyswarm is not installed on that machine yet, first run:
 
     {way}
 """
 
 
 def join_hint(role: str, token: str, address: str) -> str:
-    """What to do on the next machine."""
+    """Return the instructions for joining another machine to the cluster."""
     from cli.machine import source
 
     return JOIN_HINT.format(role=role, token=token, address=address, way=source.way())
@@ -49,7 +50,7 @@ _agent_options = option_set(
         type=click.Choice(("auto", "cgroupfs", "systemd")),
         default="auto",
         show_default=True,
-        help="Who makes the cgroups of containers.",
+        help="Cgroup driver for containers.",
     ),
     click.option("--link-prefix", default="ps", hidden=True),
     click.option(
@@ -59,17 +60,20 @@ _agent_options = option_set(
         help="Registry to use without TLS (host[:port]).",
     ),
     click.option(
-        "--generic-resource", "generic_resources", multiple=True, help="Resource of this node (kind=value)."
+        "--generic-resource",
+        "generic_resources",
+        multiple=True,
+        help="Generic resource that this node offers (kind=value).",
     ),
 )
-"""The flags for how a node runs containers."""
+"""The flags that configure how a node runs containers."""
 
 init_options = option_set(
     click.option("--advertise-addr", default="", help="Advertised address (format: <ip|interface>[:port])."),
     click.option(
         "--autolock",
         is_flag=True,
-        help="Lock the managers' keys: after a start they want the unlock key.",
+        help="Enable manager autolock: a restarted manager requires the unlock key.",
     ),
     click.option("--availability", type=click.Choice(("active", "pause", "drain")), default="active"),
     click.option(
@@ -89,12 +93,12 @@ init_options = option_set(
     click.option(
         "--force-new-cluster",
         is_flag=True,
-        help="Make this manager the only one, with the state that it has.",
+        help="Create a new cluster from this manager's current state, with it as the only manager.",
     ),
     click.option(
         "--external-ca",
         multiple=True,
-        help="Who signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
+        help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
     ),
     click.option(
         "--max-snapshots", type=int, default=0, help="Number of additional Raft snapshots to retain."
@@ -109,25 +113,32 @@ init_options = option_set(
     click.option(
         "--docker-swarm",
         is_flag=True,
-        help="Let Docker's clients leave the swarm, with all in it, and start a new one: for test machines.",
+        help="Allow `docker swarm leave` and `docker swarm init`, which discard everything in the "
+        "cluster. For test machines.",
     ),
     click.option("--label", multiple=True, help="Labels of this node (key=value)."),
     click.option("--listen-addr", default="", help="Listen address, <ip>[:port] (default 0.0.0.0:2377)."),
     click.option(
-        "--task-history-limit", type=int, default=5, show_default=True, help="Ended tasks kept per slot."
+        "--task-history-limit",
+        type=int,
+        default=5,
+        show_default=True,
+        help="Number of stopped tasks to keep per slot.",
     ),
-    click.option("--state-dir", "state", default="", metavar="DIR", help="Where this node keeps its state."),
+    click.option(
+        "--state-dir", "state", default="", metavar="DIR", help="Directory for this node's persistent state."
+    ),
     click.option(
         "--run-dir",
         "run",
         default="",
         metavar="DIR",
-        help="Where this node keeps what a reboot may lose.",
+        help="Directory for runtime files that need not survive a reboot.",
     ),
     _agent_options,
     click.option("--log-format", type=click.Choice(("text", "json")), default="text", hidden=True),
 )
-"""The flags of `init`, Swarm's first."""
+"""The flags of `init`, starting with those that Swarm has."""
 
 
 _PORT = click.IntRange(1, 65535)
@@ -142,16 +153,17 @@ port_options = option_set(
         "--metrics-addr",
         default="",
         metavar="IP[:PORT]",
-        help="Serve Prometheus metrics there, as dockerd does (port 9323), while this node is a manager.",
+        help="Serve Prometheus metrics on this address (default port 9323) while this node is a manager.",
     ),
     click.option(
         "--docker-addr",
         default="",
         metavar="IP[:PORT]",
-        help="Serve Docker's clients there over mutual TLS (port 2376), while this node is a manager.",
+        help="Serve the Docker Engine API on this address over mutual TLS (default port 2376) while "
+        "this node is a manager.",
     ),
 )
-"""The flags for where a manager listens."""
+"""The flags that set a manager's listen addresses."""
 
 
 @click.command(cls=GoCommand)
@@ -169,9 +181,9 @@ def init(
     etcd_client_port: int,
     etcd_peer_port: int,
     join_port: int,
-    **flags: Any,  # those that InitOptions takes as they are
+    **flags: Any,  # passed to InitOptions unchanged
 ) -> None:
-    """Start a cluster on this machine, which becomes its first manager."""
+    """Create a cluster with this machine as its first manager."""
     from pathlib import Path
 
     from cli.commands.trust import UNLOCK_HINT, external_cas
@@ -194,8 +206,8 @@ def init(
     click.echo(f"Swarm initialized: current node ({result.node_id}) is now a manager.\n")
     if result.root_replaced:
         click.echo(
-            "The root CA could serve no longer, and was replaced: run 'pyswarm leave --force' on every other node, and "
-            "join it anew.\n"
+            "The root CA was no longer usable and has been replaced. Run 'pyswarm leave --force' on every "
+            "other node and join it again.\n"
         )
     click.echo(join_hint("worker", result.worker_token, result.address))
     click.echo(
@@ -207,10 +219,12 @@ def init(
 
 @click.command(cls=GoCommand)
 @click.option(
-    "--restart", is_flag=True, help="End those that run before: a new version takes over. Containers go on."
+    "--restart",
+    is_flag=True,
+    help="Stop running daemons first, for example to load a new version. Containers keep running.",
 )
 def start(restart: bool) -> None:
-    """Start this node's daemons, where they do not run: after a reboot without systemd."""
+    """Start this node's daemons if they are not running, for example after a reboot without systemd."""
     from cli.machine import initializing
     from pyswarm.host import daemons, nodeconfig
 
@@ -222,7 +236,7 @@ def start(restart: bool) -> None:
     daemons.start(config)
     initializing.wait_up(config)
     locked = nodeconfig.locked(config)
-    click.echo(f"Node {config.node_id} is up" + (", and locked: run `pyswarm unlock`." if locked else "."))
+    click.echo(f"Node {config.node_id} is up" + (", but locked: run `pyswarm unlock`." if locked else "."))
 
 
 @click.command(cls=GoCommand)
@@ -239,9 +253,9 @@ def join(
     etcd_client_port: int,
     etcd_peer_port: int,
     join_port: int,
-    **flags: Any,  # those that JoinOptions takes as they are
+    **flags: Any,  # passed to JoinOptions unchanged
 ) -> None:
-    """Join a cluster, as a worker or a manager: the token says which."""
+    """Join a cluster as a worker or a manager, depending on the token."""
     from cli.commands.node_settings import warn_of_listeners
     from cli.machine import joining
     from pyswarm.host.nodeconfig import Ports
@@ -262,7 +276,7 @@ def join(
 @click.option("-f", "--force", is_flag=True, help="Force this node to leave the swarm, ignoring warnings.")
 @click.option("--purge", is_flag=True, help="Also delete this node's volumes and images.")
 def leave(force: bool, purge: bool) -> None:
-    """Leave the cluster: this node's containers end, its state is deleted."""
+    """Leave the cluster. This stops the node's containers and deletes its cluster state."""
     from cli.machine import leaving
 
     app = current_app()
@@ -277,7 +291,7 @@ def leave(force: bool, purge: bool) -> None:
 @click.option("--rotate", is_flag=True, help="Rotate join token.")
 @connected
 async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> None:
-    """Show, or rotate, the token that lets a machine join as a worker or a manager."""
+    """Show or rotate the token for joining the cluster as a worker or a manager."""
     from pyswarm.api import RotateRequest
 
     request = RotateRequest(
@@ -298,10 +312,12 @@ async def join_token(client: Client, role: str, quiet: bool, rotate: bool) -> No
 
 
 @click.command(cls=GoCommand)
-@click.option("-f", "--format", default="", metavar="FORMAT", help="json, yaml or a Go template.")
+@click.option(
+    "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
+)
 def info(format: str) -> None:
-    """Display information about the cluster and the manager that answers; of a machine without one, its part in a
-    cluster."""
+    """Display information about the cluster and the connected manager. On a machine without a manager, display its
+    membership status."""
     from engine_api import structs
     from pyswarm.objects import Node
 
@@ -317,19 +333,19 @@ def info(format: str) -> None:
     try:
         found, node = app.run(ask)
     except (Unavailable, Locked):
-        alone = _alone(app)
+        alone = _local_info(app)
         if alone is None:
             raise
         state, found = alone
-        shown, text = structs.info(found, None, state, manager=False), _alone_text(state, found)
+        shown, text = structs.info(found, None, state, manager=False), _local_info_text(state, found)
     else:
         shown, text = structs.info(found, node), info_text(found, node)
     click.echo(inspected([shown], format) if format else text, nl=False)
 
 
-def _alone(app: App) -> tuple[str, InfoResponse] | None:
-    """What this machine says of itself where no manager of its own answers, as docker's states: inactive, locked, or
-    an active worker. None when a manager should have answered, or this user may not look."""
+def _local_info(app: App) -> tuple[str, InfoResponse] | None:
+    """Return this machine's swarm state (inactive, locked, or active for a worker) and info when it has no manager to
+    ask. Returns None if a manager should have answered or this user cannot read the node's state."""
     from pyswarm.api import InfoResponse
     from pyswarm.host import nodeconfig
 
@@ -354,7 +370,7 @@ def _alone(app: App) -> tuple[str, InfoResponse] | None:
     )
 
 
-def _alone_text(state: str, found: InfoResponse) -> str:
+def _local_info_text(state: str, found: InfoResponse) -> str:
     lines = [f"Server Version: {found.version}", f"Swarm: {state}"]
     if state != "inactive":
         lines += [
@@ -370,7 +386,7 @@ def _alone_text(state: str, found: InfoResponse) -> str:
 
 
 def info_text(found: InfoResponse, node: Node | None) -> str:
-    """The cluster for people."""
+    """Format the cluster information as human-readable text."""
     lines = [
         f"Server Version: {found.version}",
         f"Raft: {found.raft_version}",
@@ -444,9 +460,11 @@ Server:
 
 
 @click.command(cls=GoCommand)
-@click.option("-f", "--format", default="", metavar="FORMAT", help="json, yaml or a Go template.")
+@click.option(
+    "-f", "--format", default="", metavar="FORMAT", help="Output format: json, yaml or a Go template."
+)
 def version(format: str) -> None:
-    """Show the version information of the program and of the manager."""
+    """Show the versions of the client and the manager."""
     from cli import context_store
     from pyswarm.validation.constraints import normal_architecture
 

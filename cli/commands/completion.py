@@ -1,4 +1,4 @@
-"""Shell completion: the script that a shell loads, and names of objects while one types."""
+"""Shell completion: the script that a shell loads, and completers for object names."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from pyswarm.objects import Kind
 
 TIMEOUT = 1.0
-"""Seconds: somebody is waiting with a finger on the tab key."""
+"""Seconds to wait for the manager. Short, because the user is waiting at the prompt."""
 
 Complete = Callable[[click.Context, click.Parameter, str], "list[CompletionItem]"]
 
 
 def complete(kind: Kind) -> Complete:
-    """A completer for the names of one kind of object."""
+    """Return a completer for the names of one kind of object."""
 
     async def names(client: Client) -> list[str]:
         found = await client.list(kind)
@@ -36,7 +36,7 @@ def complete(kind: Kind) -> Complete:
 
 
 def complete_stacks() -> Complete:
-    """A completer for the names of stacks."""
+    """Return a completer for stack names."""
 
     async def names(client: Client) -> list[str]:
         from pyswarm.specs import STACK_LABEL
@@ -49,7 +49,7 @@ def complete_stacks() -> Complete:
 
 
 def complete_images() -> Complete:
-    """A completer for the names of images on the manager's node."""
+    """Return a completer for the names of the images on the manager's node."""
 
     async def names(client: Client) -> list[str]:
         from pyswarm.api.node_commands import ListImages
@@ -79,7 +79,8 @@ def _completer(names: Callable[[Client], Any]) -> Complete:
 
 
 def _app(ctx: click.Context) -> App:
-    """The App that the words before the cursor name: while completing, click runs no command that makes one."""
+    """Build the App from the global options before the cursor. During completion, click does not run the root command,
+    which normally creates it."""
     from pathlib import Path
 
     from cli.app import DEFAULT_RUN_DIR, App
@@ -92,17 +93,16 @@ def _app(ctx: click.Context) -> App:
 @click.command()
 @click.argument("shell", type=click.Choice(("bash", "zsh", "fish")))
 def completion(shell: str) -> None:
-    """Print the completion script of a shell.
+    """Print the completion script for a shell.
 
     \b
     bash:  pyswarm completion bash > /etc/bash_completion.d/pyswarm
     zsh:   pyswarm completion zsh > "${fpath[1]}/_pyswarm"
-    fish:  pyswarm completion fish > ~/.config/fish/completions/pyswarm.fish
-    """
+    fish:  pyswarm completion fish > ~/.config/fish/completions/pyswarm.fish"""
     from click.shell_completion import get_completion_class
 
     from cli.main import cli
 
     found = get_completion_class(shell)
-    assert found is not None, "click has all of the choices"
+    assert found is not None, "click supports every shell offered"
     click.echo(found(cli, {}, "pyswarm", "_PYSWARM_COMPLETE").source())

@@ -1,8 +1,7 @@
-"""`pyswarm stats`, `pyswarm kill` and `pyswarm container`: the cluster's containers by docker's names.
+"""`pyswarm stats`, `pyswarm kill` and `pyswarm container`: Docker's container commands, applied to the cluster.
 
-A container is a task, so what starts, ends or changes one is its service: those commands are refused with the
-service's command that does it.
-"""
+A container is a task, and only its service starts, stops or changes it. Commands that would do so are refused with a
+pointer to the equivalent service command."""
 
 from __future__ import annotations
 
@@ -32,10 +31,10 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 REFUSED: Mapping[str, str] = {
-    "attach": "see what it says with `pyswarm logs -f`, and go inside with `pyswarm exec -it`",
+    "attach": "view its output with `pyswarm logs -f`, or open a shell with `pyswarm exec -it`",
     "commit": "build images with `pyswarm image build`",
     "create": "use `pyswarm service create`",
-    "prune": "ended containers go by themselves: see `pyswarm swarm update --task-history-limit`",
+    "prune": "stopped containers are removed automatically: see `pyswarm swarm update --task-history-limit`",
     "restart": "use `pyswarm service update --force`",
     "rm": "use `pyswarm service rm`",
     "run": "use `pyswarm service create`, or `pyswarm compose run` for a command on this node",
@@ -43,15 +42,15 @@ REFUSED: Mapping[str, str] = {
     "stop": "use `pyswarm service scale SERVICE=0`; `pyswarm kill` sends a signal",
     "update": "use `pyswarm service update`",
 }
-"""docker's commands that change a container without its service's knowing."""
+"""Docker commands that would change a container behind its service's back, each with the alternative."""
 ELSEWHERE: Mapping[str, str] = {
     "cp": "use `pyswarm compose cp`, or `pyswarm exec TASK tar -c PATH`",
     "export": "use `pyswarm exec TASK tar -c PATH`, or `pyswarm image save` for the image",
     "port": "see the ports in `pyswarm ps` and `pyswarm service ls`",
-    "rename": "a container is called by its service and slot",
-    "wait": "give a service `--mode replicated-job`: `pyswarm service create` waits until it is complete",
+    "rename": "a container is named after its service and slot",
+    "wait": "create a service with `--mode replicated-job`: `pyswarm service create` waits until it completes",
 }
-"""docker's commands that ask for what others here tell."""
+"""Docker commands whose purpose another pyswarm command serves, each with the alternative."""
 
 
 @click.group(
@@ -66,14 +65,14 @@ ELSEWHERE: Mapping[str, str] = {
         "logs": Entry("cli.commands.logs:logs", "Fetch the logs of a service or task"),
         "ls": Entry("cli.commands.task:ps", "List the cluster's containers"),
         "pause": Entry("cli.commands.container:pause", "Pause all processes within containers"),
-        "stats": Entry("cli.commands.container:stats", "Display what containers use"),
+        "stats": Entry("cli.commands.container:stats", "Display the resource usage of containers"),
         "top": Entry("cli.commands.container:top", "Display the running processes of a container"),
         "unpause": Entry("cli.commands.container:unpause", "Unpause all processes within containers"),
     },
     aliases={"ps": "ls"},
 )
 def container() -> None:
-    """Look into the cluster's containers, which are its tasks."""
+    """Manage the cluster's containers. Each container is a task."""
 
 
 for _name, _why in REFUSED.items():
@@ -92,7 +91,8 @@ _containers = click.argument(
 @click.option("-s", "--signal", default="SIGKILL", show_default=True, help="Signal to send (name or number).")
 @connected
 async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
-    """Send a signal to the main process of containers; what ends by it is started anew as its service says."""
+    """Send a signal to the main process of containers. A container that exits is restarted according to its service's
+    restart policy."""
 
     async def one(ref: str) -> None:
         task = await running_task(client, ref)
@@ -105,7 +105,7 @@ async def kill(client: Client, names: tuple[str, ...], signal: str) -> None:
 @_containers
 @connected
 async def pause(client: Client, names: tuple[str, ...]) -> None:
-    """Pause all processes within containers. Their service goes on counting them as running."""
+    """Pause all processes within containers. Their service still counts them as running."""
     await _paused(client, names, True)
 
 
@@ -140,12 +140,12 @@ async def diff(client: Client, name: str) -> None:
 @click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
 @connected
 async def top(client: Client, name: str, options: tuple[str, ...]) -> None:
-    """Display the running processes of a container, as its node's ps shows them."""
+    """Display the running processes of a container, as reported by ps on its node."""
     click.echo(await processes(client, await running_task(client, name), shlex.join(options)))
 
 
 async def processes(client: Client, task: Task, options: str = "") -> str:
-    """The table of a container's processes."""
+    """Return a container's processes as a table."""
     found = await node_client.ask(client, Top(task=task.id, args=options or "-ef"), node=task.node_id)
     rows: list[list[str]] = [found["titles"], *found["rows"]]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -170,7 +170,7 @@ async def stats(
     no_stream: bool,
     no_trunc: bool,
 ) -> None:
-    """Display what containers use of their nodes, the busiest first, live until it is interrupted."""
+    """Display live resource usage of containers, busiest first, until interrupted."""
     shares = Shares()
     machines = {each.id: each.description for each in await client.nodes()}
     layout = LAYOUT
@@ -204,7 +204,7 @@ async def stats(
 
 
 async def _tasks(client: Client, names: Sequence[str]) -> list[Task]:
-    """The tasks with a container that are named, or all."""
+    """Return the tasks that `names` selects (all tasks if it is empty), leaving out those without a container."""
     found: dict[str, Task] = {}
     for name in names:
         service, task = await find(client, name)

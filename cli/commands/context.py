@@ -37,7 +37,7 @@ def context() -> None:
 _FILE = click.Path(exists=True, dir_okay=False)
 _endpoint_options = option_set(
     click.option("--description", help="Description of the context."),
-    click.option("--host", default="", help="Manager's API: tcp://host:2378[,host:2378...]."),
+    click.option("--host", default="", help="Address of the managers' API: tcp://host:2378[,host:2378...]."),
     click.option("--ca", type=_FILE, help="PEM file of the cluster's CA."),
     click.option("--cert", type=_FILE, help="PEM file of the client certificate."),
     click.option("--key", type=_FILE, help="PEM file of the certificate's key."),
@@ -46,17 +46,17 @@ _endpoint_options = option_set(
         "endpoint",
         default="",
         metavar="KEY=VALUE,...",
-        help="host=,ca=,cert=,key= in one word.",
+        help="Set host, ca, cert and key in one option: host=...,ca=...,cert=...,key=...",
     ),
 )
-"""The options that say where a context leads."""
+"""The options that define a context's endpoint."""
 
 
 def _stored(
     name: str, description: str | None, base: str, endpoint: str, **given: str | None
 ) -> context_store.Stored:
-    """The context that the options describe, with the rest as in the context `base` ("" for none). Raises Invalid
-    for what is missing."""
+    """Build a context from the options, taking unset values from the context `base` ("" for none). Raises Invalid if a
+    required value is missing."""
     words = pairs(endpoint.split(",")) if endpoint else {}
     found = {word: value or words.get(word, "") for word, value in given.items()}
     known = context_store.stored(base) if base else None
@@ -68,7 +68,7 @@ def _stored(
         )
     host = found["host"] or (known.context.host if known else "")
     if not host.startswith("tcp://"):
-        raise Invalid(f"invalid host {host!r}: write tcp://address:port")
+        raise Invalid(f"invalid host {host!r}: use tcp://address:port")
     if description is None:
         description = known.context.description if known else ""
 
@@ -87,9 +87,7 @@ def _stored(
 @context.command()
 @click.argument("name", metavar="CONTEXT")
 @_endpoint_options
-@click.option(
-    "--from", "base", default="", metavar="CONTEXT", help="Take what is not said from this context."
-)
+@click.option("--from", "base", default="", metavar="CONTEXT", help="Copy unset values from this context.")
 def create(name: str, base: str, **options: Any) -> None:
     """Create a context from a manager's address and a client certificate."""
     context_store.create(_stored(name, base=base, **options))
@@ -101,7 +99,7 @@ def create(name: str, base: str, **options: Any) -> None:
 @click.argument("name", metavar="CONTEXT")
 @_endpoint_options
 def update(name: str, **options: Any) -> None:
-    """Update a context: its description, address or certificate."""
+    """Update a context's description, address or certificate."""
     context_store.update(_stored(name, base=name, **options))
     click.echo(name)
     click.echo(f'Successfully updated context "{name}"', err=True)
@@ -110,12 +108,14 @@ def update(name: str, **options: Any) -> None:
 @context.command("export")
 @click.argument("name", metavar="CONTEXT")
 @click.argument("file", metavar="[FILE|-]", default="")
-@click.option("--user", default="", metavar="USER", help="Whose it is: see `pyswarm user`.")
+@click.option(
+    "--user", default="", metavar="USER", help="User that the context signs in as (see `pyswarm user`)."
+)
 @connected
 async def export(client: Client, name: str, file: str, user: str) -> None:
-    """Give somebody access to this cluster from another machine: a file with a client certificate of its own,
-    to be read there with `pyswarm context import`. Whoever has the file can do what the user may; one without a user
-    can do everything."""
+    """Export a context file for access to this cluster from another machine. The file contains a new client
+    certificate; load it there with `pyswarm context import`. Anyone who has the file has the user's permissions, or
+    full access if no user is given."""
     from pyswarm.transport import pki
 
     key = pki.new_key()
@@ -137,7 +137,7 @@ async def export(client: Client, name: str, file: str, user: str) -> None:
 @click.argument("name", metavar="CONTEXT")
 @click.argument("file", metavar="FILE|-")
 def import_context(name: str, file: str) -> None:
-    """Create a context from a file that `pyswarm context export` made on a manager."""
+    """Create a context from a file written by `pyswarm context export` on a manager."""
     data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
     found = context_store.unpacked(data)
     context_store.create(replace(found, context=replace(found.context, name=name)))
@@ -146,7 +146,7 @@ def import_context(name: str, file: str) -> None:
 
 
 def _endpoint(name: str) -> tuple[str, str]:
-    """(description, endpoint) of a context."""
+    """Return the description and endpoint of a context."""
     if name == context_store.DEFAULT:
         return "The manager on this machine", f"unix://{current_app().socket}"
     found = context_store.load(name)

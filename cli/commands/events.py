@@ -1,4 +1,4 @@
-"""`pyswarm events`: what changes in the cluster, as it happens."""
+"""`pyswarm events`: stream changes in the cluster as they happen."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 
 
 def told(event: EventMessage) -> dict[str, str]:
-    """Whose event it is, who asked for it, and how that is now; of a task that has ended, how."""
+    """Return an event's attributes: the object's name, the user who made the change, the object's new state and, for a
+    stopped task, its exit code and error."""
     found = {"name": event.name, "by": event.by}
     task, node, service = event.object.task, event.object.node, event.object.service
     if node is not None:
@@ -59,7 +60,7 @@ def told(event: EventMessage) -> dict[str, str]:
 
 
 def struct(event: EventMessage) -> Struct:
-    """An event as the Engine API shows it."""
+    """Convert an event to the Engine API's format."""
     nanos = round(event.time * 1_000_000_000)
     attributes = told(event)
     return Struct(
@@ -77,7 +78,7 @@ def struct(event: EventMessage) -> Struct:
 
 
 def line(event: EventMessage) -> str:
-    """An event as docker prints it without --format."""
+    """Format an event as `docker events` prints it without --format."""
     more = ", ".join(f"{key}={value}" for key, value in told(event).items())
     name = f" ({more})" if more else ""
     stamp = rfc3339_nanos(round(event.time * 1_000_000_000))
@@ -86,9 +87,9 @@ def line(event: EventMessage) -> str:
 
 @click.command(cls=GoCommand)
 @filter_option
-@click.option("--format", default="", metavar="FORMAT", help="json or a Go template.")
-@click.option("--since", default="", help="Not before this time; kept events only.")
-@click.option("--until", default="", help="Stop at this time.")
+@click.option("--format", default="", metavar="FORMAT", help="Output format: json or a Go template.")
+@click.option("--since", default="", help="Show events since this time, as far back as they are retained.")
+@click.option("--until", default="", help="Stream events until this time.")
 @connected
 async def events(client: Client, filters: tuple[str, ...], format: str, since: str, until: str) -> None:
     """Get real time events from the cluster."""

@@ -1,4 +1,4 @@
-"""`pyswarm exec`: a command in a running task, on whichever node it is."""
+"""`pyswarm exec`: run a command in a running task on any node."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     default=DETACH_KEYS,
     show_default=True,
     metavar="KEYS",
-    help="Keys that leave a command with -it to itself.",
+    help="Key sequence that detaches from a command started with -it.",
 )
 @click.option("-e", "--env", multiple=True, help="Set environment variables.")
 @click.option("--env-file", multiple=True, help="Read in a file of environment variables.")
@@ -71,10 +71,9 @@ def exec_command(
 ) -> None:
     """Execute a command in a running task.
 
-    SERVICE.N is the service's N-th task; SERVICE alone is one of those that run.
-    """
+    SERVICE.N selects the task in slot N; SERVICE selects any running task of the service."""
     if tty and not detach and not sys.stdin.isatty():
-        raise Invalid("the input device is not a TTY: leave out -t")
+        raise Invalid("the input device is not a TTY: omit -t")
     app: App = current_app()
     keys = Keys(detach_keys)
 
@@ -97,21 +96,21 @@ def exec_command(
 
 @contextlib.contextmanager
 def _raw(enabled: bool) -> Generator[None]:
-    """The terminal without echo and line editing, as it was afterwards."""
+    """Put the terminal in raw mode (no echo or line editing), and restore it afterwards."""
     if not enabled:
         yield
         return
     before = termios.tcgetattr(0)
     try:
-        tty.setraw(0, termios.TCSANOW)  # the default would throw away what was typed ahead
+        tty.setraw(0, termios.TCSANOW)  # the default would discard typed-ahead input
         yield
     finally:
         termios.tcsetattr(0, termios.TCSADRAIN, before)
 
 
 async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, detach: bool = False) -> int:
-    """Run the command with this process's streams; returns its exit code. With `detach`, or when the `keys` are
-    typed on a terminal, it is left to itself."""
+    """Run the command attached to this process's streams and return its exit code. With `detach`, or when `keys` are
+    typed on a terminal, detach and leave it running."""
     if start.tty:
         size = shutil.get_terminal_size()
         start = replace(start, rows=size.lines, cols=size.columns)
@@ -126,14 +125,14 @@ async def attach(client: Client, start: ExecStart, keys: Keys | None = None, *, 
     with handling(resizes, lambda _: _resize(queue)), _raw(start.tty and start.stdin):
         code = await _run(client, _inputs(start, queue), sys.stdout.buffer, sys.stderr.buffer)
     if keys is not None and keys.complete:
-        raise Conflict("read escape sequence: the command goes on without you")
+        raise Conflict("read escape sequence: detached, the command keeps running")
     return code
 
 
 async def _run(
     client: Client, inputs: AsyncIterator[ExecInputMessage], out: IO[bytes], err: IO[bytes]
 ) -> int:
-    """Write what a command says, as it comes; returns its exit code."""
+    """Write a command's output as it arrives, and return its exit code."""
     async with contextlib.aclosing(client.exec(inputs)) as messages:
         async for message in messages:
             if message.kind == "exit":
@@ -153,7 +152,7 @@ async def _inputs(
 
 
 def _pump(loop: asyncio.AbstractEventLoop, queue: asyncio.Queue[ExecInputMessage], keys: Keys | None) -> None:
-    """Standard input into the queue, from a thread of its own: a regular file cannot be waited for."""
+    """Copy standard input into the queue. Runs in a thread, because the event loop cannot poll a regular file."""
 
     def put(message: ExecInputMessage) -> None:
         asyncio.run_coroutine_threadsafe(queue.put(message), loop).result()
@@ -187,7 +186,7 @@ async def output(
     stdin: IO[bytes] | None = None,
     sink: IO[bytes] | None = None,
 ) -> tuple[int, bytes, bytes]:
-    """Run a command in a task; (exit code, output, errors). With `sink` the output goes there."""
+    """Run a command in a task and return (exit code, stdout, stderr). If `sink` is given, stdout goes there instead."""
     start = ExecStart(task=task, argv=tuple(argv), stdin=stdin is not None)
     out, err = io.BytesIO(), io.BytesIO()
     code = await _run(client, _fed(start, stdin), sink or out, err)

@@ -1,4 +1,4 @@
-"""`pyswarm inspect`: an object of any kind, by name or id."""
+"""`pyswarm inspect`: show an object of any kind by name or id."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ KINDS = ("container", "image", "network", "volume", "node", "service", "task", "
 @click.argument("names", nargs=-1, required=True, metavar="NAME|ID...")
 @inspect_format_option
 @needless_option("-s", "--size")
-@click.option("--type", "kind", type=click.Choice(KINDS), help="Only objects of this kind.")
+@click.option("--type", "kind", type=click.Choice(KINDS), help="Only inspect objects of this type.")
 @connected
 async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str | None) -> None:
     """Return low-level information on objects of any kind."""
-    looks = _looks(client)
-    any_kind = {**looks, "task": _both(looks)}
+    looks = _lookups(client)
+    any_kind = {**looks, "task": _task_with_container(looks)}
     chosen = [looks[kind]] if kind else [any_kind[each] for each in KINDS if each != "container"]
 
     async def fetch(ref: str) -> Struct:
@@ -51,12 +51,13 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, kind: str
 @connected
 async def inspect_container(client: Client, names: tuple[str, ...], format: str) -> None:
     """Display detailed information on one or more containers."""
-    look = _looks(client)["container"]
+    look = _lookups(client)["container"]
     await inspection.inspect(names, look, lambda found: found, format, strict=True)
 
 
-def _both(looks: Mapping[str, Look]) -> Look:
-    """A container, and the task that it is: they share an id, and people's templates ask for either's fields."""
+def _task_with_container(looks: Mapping[str, Look]) -> Look:
+    """Return a lookup that merges a container with its task. They share an id, and users' templates refer to fields of
+    either."""
 
     async def look(ref: str) -> Struct:
         task = await looks["task"](ref)
@@ -66,7 +67,7 @@ def _both(looks: Mapping[str, Look]) -> Look:
 
 
 async def _first(ref: str, looks: Sequence[Look], what: str) -> Struct:
-    """What the first kind has of that name, in docker's order of the kinds. Raises NotFound."""
+    """Try the lookups in order (Docker's order of types) and return the first match. Raises NotFound."""
     for look in looks:
         try:
             return await look(ref)
@@ -75,7 +76,7 @@ async def _first(ref: str, looks: Sequence[Look], what: str) -> Struct:
     raise NotFound(f"no such {what}: {ref}")
 
 
-def _looks(client: Client) -> Mapping[str, Look]:
+def _lookups(client: Client) -> Mapping[str, Look]:
     async def container(ref: str) -> Struct:
         from engine_api.containers import logs_stats as containers
         from engine_api.containers import view

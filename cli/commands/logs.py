@@ -25,22 +25,22 @@ def tail_of(text: str) -> int:
     if text == "all":
         return -1
     if not text.isdigit():
-        raise Invalid(f"invalid value for --tail: {text}: write a number or all")
+        raise Invalid(f'invalid value for --tail: {text}: use a number or "all"')
     return int(text)
 
 
 @click.command(cls=GoCommand)
 @click.argument("names", nargs=-1, metavar="SERVICE|TASK|STACK...", shell_complete=complete("service"))
-@click.option("--all", "everything", is_flag=True, help="Of all services.")
+@click.option("--all", "everything", is_flag=True, help="Show the logs of all services.")
 @click.option("--details", is_flag=True, help="Show extra details provided to logs.")
 @click.option(
-    "--grep", default="", metavar="REGEX", help="Only lines that match, of those that --tail leaves."
+    "--grep", default="", metavar="REGEX", help="Only show lines that match (applied after --tail)."
 )
 @click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option(
     "--level",
     type=click.Choice((*LEVELS, "warn"), case_sensitive=False),
-    help="Only lines that say they are this grave or more, with their traces, of those that --tail leaves.",
+    help="Only show lines of this severity or higher, with their stack traces (applied after --tail).",
 )
 @click.option("--no-resolve", is_flag=True, help="Do not map IDs to Names in output.")
 @click.option("--no-task-ids", is_flag=True, help="Do not include task IDs in output.")
@@ -73,9 +73,9 @@ async def logs(
     until: str,
 ) -> None:
     """Fetch the logs of services, tasks or whole stacks, merged by time."""
-    del details  # pyswarm's log driver has none, as docker's own json-file without labels.
+    del details  # pyswarm's log driver records no details, like Docker's json-file driver without labels.
     if bool(names) == everything:
-        raise click.UsageError("name services, tasks or stacks, or give --all")
+        raise click.UsageError("specify services, tasks or stacks, or use --all")
     wanted = pattern(grep)
     services, tasks = await chosen(client, names)
     now = current_app().now()
@@ -104,7 +104,7 @@ async def logs(
 
 
 def pattern(text: str) -> re.Pattern[bytes]:
-    """Raises Invalid for one that cannot be read."""
+    """Compile the --grep pattern. Raises Invalid if it is not a valid regular expression."""
     try:
         return re.compile(text.encode())
     except re.error as error:
@@ -112,7 +112,7 @@ def pattern(text: str) -> re.Pattern[bytes]:
 
 
 def show(message: LogMessage, prefix: Prefix | None, timestamps: bool) -> None:
-    """Write one message: each stream goes where the container sent it, warnings to standard error."""
+    """Write one log message to the stream that the container wrote it to. Warnings go to standard error."""
     if message.warning:
         click.echo(f"warning: {message.warning}", err=True)
         return

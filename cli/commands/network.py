@@ -48,7 +48,7 @@ def network() -> None:
 
 
 ATTACHING = "containers are tasks of services: use `pyswarm service update --network-add` or `--network-rm`"
-NO_CONFIGS = "every network is the whole cluster's, so no node has settings of its own for it"
+NO_CONFIGS = "every network spans the whole cluster, so there is no per-node network configuration"
 network.add_command(refused("connect", ATTACHING))
 network.add_command(refused("disconnect", ATTACHING))
 
@@ -132,8 +132,8 @@ def _address(text: str) -> _Address:
 def pools(
     subnets: tuple[str, ...], ranges: tuple[str, ...], gateways: tuple[str, ...], auxiliary: tuple[str, ...]
 ) -> tuple[IpamPool, ...]:
-    """The pools, each with the range, gateway and auxiliary addresses that lie in it. Raises Invalid for
-    one that lies in none."""
+    """Build one IPAM pool per subnet, with the range, gateway and auxiliary addresses inside it. Raises Invalid for an
+    address outside all subnets."""
     found = [_subnet(text) for text in subnets]
     for index, one in enumerate(found):
         for other in found[index + 1 :]:
@@ -147,7 +147,7 @@ def pools(
             same = each.version == network.version
             if same and network.network_address in each and network.broadcast_address in each:
                 return index
-        raise Invalid(f"no matching subnet for {what} {text}: give it with --subnet")
+        raise Invalid(f"no matching subnet for {what} {text}: add one with --subnet")
 
     chosen: dict[str, dict[int, str]] = {"range": {}, "gateway": {}}
     for what, texts in (("range", ranges), ("gateway", gateways)):
@@ -251,7 +251,7 @@ async def prune(client: Client, filters: tuple[str, ...], force: bool) -> None:
 
 
 async def prune_unused(client: Client, chosen: pruning.Chosen, failures: inspection.Failures) -> None:
-    """Remove those of the unused networks that are meant, and print their names."""
+    """Remove the unused networks that match the filters, and print their names."""
     removed: list[str] = []
     for found in await client.networks([("dangling", "true"), ("type", "custom")]):
         if not chosen.takes(found.spec.labels, found.meta.created_at):

@@ -69,7 +69,9 @@ async def list_nodes(client: Client, filters: tuple[str, ...], format: str, quie
 @node.command()
 @click.argument("nodes", nargs=-1, required=True, metavar="self|NODE...", shell_complete=complete("node"))
 @inspect_format_option
-@click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
+@click.option(
+    "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
+)
 @read_only
 async def inspect(client: Client, nodes: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more nodes."""
@@ -126,7 +128,7 @@ async def update(
     label_rm: Sequence[str],
     **own: Any,
 ) -> None:
-    """Update a node, and its own settings while it works."""
+    """Update a node. Its settings take effect without a restart."""
     found = await client.get(Node, name)
     missing = [key for key in label_rm if key not in found.spec.labels]
     if missing:
@@ -144,7 +146,7 @@ async def update(
 
 
 async def _staying(client: Client, node: Node) -> Sequence[str]:
-    """What becomes of services that have their volumes on a drained node: they move together, or wait."""
+    """Describe what happens to each service with a volume on a drained node: it moves with the volume, or waits."""
     here = {each.spec.name: each for each in await client.volumes() if each.node_id == node.id}
     names = {each.id: each.description.hostname for each in await client.nodes()} if here else {}
     told: list[str] = []
@@ -169,7 +171,8 @@ async def _staying(client: Client, node: Node) -> Sequence[str]:
 
 
 async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:
-    """The node that is asked comes last: once it is no manager, it answers no more."""
+    """Give the nodes a role. The node that serves this connection goes last, because it stops answering once
+    demoted."""
     failures = inspection.Failures()
     own = await client.get(Node, "self")
     for name in sorted(names, key=lambda name: name in ("self", own.id, own.description.hostname)):
@@ -179,7 +182,7 @@ async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "
 
 
 async def _give_role(client: Client, name: str, role: Literal["worker", "manager"]) -> str:
-    """What docker says of it."""
+    """Change a node's role and return Docker's message for the change."""
     found = await client.get(Node, name)
     if found.spec.role == role:
         return f"Node {name} is already a {role}."

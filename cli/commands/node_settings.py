@@ -1,4 +1,4 @@
-"""A node's own settings, as `node update` changes and `node inspect --pretty` shows them."""
+"""Per-node settings, which `node update` changes and `node inspect --pretty` shows."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _LISTS: Mapping[str, str] = {
     "generic_resource": "generic_resources",
     "engine_label": "engine_labels",
 }
-"""Flag, without its `-add` and `-rm` -> setting."""
+"""Maps a flag, without its `-add` or `-rm` suffix, to the setting that it changes."""
 _TITLES: Mapping[str, str] = {
     "metrics_addr": "Metrics Address",
     "docker_addr": "Docker Address",
@@ -35,21 +35,29 @@ _TITLES: Mapping[str, str] = {
 
 
 options = option_set(
-    click.option("--metrics-addr", metavar="IP[:PORT]|none", help="Serve Prometheus' metrics there."),
-    click.option("--docker-addr", metavar="IP[:PORT]|none", help="Serve Docker's clients there."),
-    click.option("--insecure-registry-add", multiple=True, metavar="HOST", help="Use it without TLS."),
-    click.option("--insecure-registry-rm", multiple=True, metavar="HOST", help="Use it with TLS again."),
+    click.option(
+        "--metrics-addr", metavar="IP[:PORT]|none", help="Serve Prometheus metrics on this address."
+    ),
+    click.option(
+        "--docker-addr", metavar="IP[:PORT]|none", help="Serve the Docker Engine API on this address."
+    ),
+    click.option(
+        "--insecure-registry-add", multiple=True, metavar="HOST", help="Allow a registry without TLS."
+    ),
+    click.option(
+        "--insecure-registry-rm", multiple=True, metavar="HOST", help="Require TLS for a registry again."
+    ),
     click.option("--generic-resource-add", multiple=True, metavar="KIND=VALUE", help="Add a resource."),
     click.option("--generic-resource-rm", multiple=True, metavar="KIND", help="Remove a resource."),
     click.option("--engine-label-add", multiple=True, metavar="KEY=VALUE", help="Add an engine label."),
     click.option("--engine-label-rm", multiple=True, metavar="KEY", help="Remove an engine label."),
     click.option("--log-format", type=click.Choice(("text", "json")), help="Format of the daemons' logs."),
 )
-"""The flags of these settings. `change` takes what they were given."""
+"""The flags for these settings. Pass their values to `change`."""
 
 
 def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The settings that the flags change, as they are to be. Pure."""
+    """Return the new value of each setting that the flags change."""
     found: dict[str, Any] = {"log_format": given["log_format"]} if given["log_format"] else {}
     for name, port in PORTS.items():
         if (address := given[name]) is not None:
@@ -62,7 +70,7 @@ def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str
 
 
 def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: str) -> Any:
-    """A list, or the mapping of labels, with and without some; a resource is known by its kind."""
+    """Return a list or label mapping with entries added and removed. A resource is identified by its kind."""
     rows = dict(present) if isinstance(present, Mapping) else _by_kind(present)
     for each in removed:
         if each.partition("=")[0] not in rows:
@@ -76,7 +84,7 @@ def _changed(present: Any, added: Sequence[str], removed: Sequence[str], flag: s
 
 
 def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
-    """A kind may have several named resources: `gpu=UUID1`, `gpu=UUID2`."""
+    """Group entries by kind. A kind may have several named resources: `gpu=UUID1`, `gpu=UUID2`."""
     found: dict[str, list[str]] = {}
     for each in dict.fromkeys(entries):
         found.setdefault(each.partition("=")[0], []).append(each)
@@ -84,7 +92,7 @@ def _by_kind(entries: Sequence[str]) -> dict[str, list[str]]:
 
 
 async def change(client: Client, node: Node, given: Mapping[str, Any]) -> None:
-    """Have the node take on what the flags say, if they say anything."""
+    """Apply the settings given by the flags, if any, to the node."""
     if any(value not in (None, ()) for value in given.values()):
         present = await ask(client, ChangeSettings(), node=node.id)
         await ask(client, ChangeSettings(changes=changes(given, present)), node=node.id)
@@ -96,17 +104,18 @@ def warn_of_listeners(role: str, given: Mapping[str, Any]) -> None:
         if given[name] not in (None, "", "none"):
             flag = f"--{name.replace('_', '-')}"
             warn(
-                f"{flag} takes effect when this worker is promoted: each manager answers for the whole cluster"
+                f"{flag} takes effect only when this worker is promoted: each manager serves it for the "
+                "whole cluster"
             )
 
 
 async def text(client: Client, node: Node) -> str:
-    """The settings for people; "" where the node cannot be asked."""
+    """Return the node's settings as human-readable text, or "" if the node cannot be queried."""
     if node.status.state != NodeState.READY:
         return ""
     try:
         present = await ask(client, ChangeSettings(), node=node.id)
-    except PyswarmError:  # of an older version
+    except PyswarmError:  # the node runs an older version
         return ""
     shown = {_TITLES[name]: present[name] for name in _TITLES if present[name]}
     lines = (

@@ -1,4 +1,4 @@
-"""`pyswarm secret` and `pyswarm config`: create, ls, inspect, rm of small files that the cluster keeps."""
+"""`pyswarm secret` and `pyswarm config`: create, ls, inspect and rm for small files stored in the cluster."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _HEADERS = {"CreatedAt": "CREATED", "UpdatedAt": "UPDATED"}
 
 @dataclass(frozen=True, slots=True)
 class Noun(Generic[T]):
-    """What the two nouns differ in."""
+    """The differences between the `secret` and `config` command groups."""
 
     kind: Literal["secret", "config"]
     cls: type[T]
@@ -71,7 +71,7 @@ class Noun(Generic[T]):
 
 
 def group(noun: Noun[T]) -> LazyGroup:
-    """The noun with its commands."""
+    """Build the command group for secrets or configs."""
     made = LazyGroup(noun.kind, help=f"Manage {noun.kind}s.")
     for command in (_create(noun), _ls(noun), _inspect(noun), _rm(noun)):
         made.add_command(command)
@@ -100,7 +100,7 @@ def _create(noun: Noun[T]) -> click.Command:
         data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
         if file == "-" and not data:
             raise Invalid(
-                f"nothing came on standard input: name a file, or: printf TEXT | pyswarm {noun.kind} create {name} -"
+                f"standard input is empty: specify a file, or run: printf TEXT | pyswarm {noun.kind} create {name} -"
             )
         spec = noun.spec(name, label, data, driver, template_driver)
         click.echo((await client.create(spec)).id)
@@ -146,7 +146,9 @@ def _inspect(noun: Noun[T]) -> click.Command:
         shell_complete=complete(noun.kind),
     )
     @inspect_format_option
-    @click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
+    @click.option(
+        "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
+    )
     @read_only
     async def inspect(client: Client, names: tuple[str, ...], format: str, human_friendly: bool) -> None:
         await inspection.inspect(

@@ -101,7 +101,7 @@ async def ps(
 async def show_tasks(
     client: Client, tasks: Sequence[Any], format: str, no_resolve: bool, no_trunc: bool, quiet: bool
 ) -> None:
-    """Print rows of tasks; nodes are asked for only to show their names."""
+    """Print a table of tasks. Nodes are fetched only if their names are shown."""
     nodes = {} if no_resolve or quiet else {node.id: node for node in await client.nodes()}
     shown = rows.tasks(
         tasks,
@@ -123,7 +123,9 @@ async def show_tasks(
 @service.command()
 @click.argument("services", nargs=-1, required=True, shell_complete=complete("service"))
 @inspect_format_option
-@click.option("--pretty", "human_friendly", is_flag=True, help="Print the information for people.")
+@click.option(
+    "--pretty", "human_friendly", is_flag=True, help="Print the information in a human-friendly format."
+)
 @read_only
 async def inspect(client: Client, services: tuple[str, ...], format: str, human_friendly: bool) -> None:
     """Display detailed information on one or more services."""
@@ -158,9 +160,9 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
 def _scale(text: str) -> tuple[str, int]:
     name, separator, count = text.partition("=")
     if not separator or not name:
-        raise Invalid(f"invalid scale specifier '{text}': write SERVICE=REPLICAS")
+        raise Invalid(f"invalid scale specifier '{text}': use SERVICE=REPLICAS")
     if not count.isdigit():
-        raise Invalid(f"{name}: invalid replicas value {count}: write a number of 0 or more")
+        raise Invalid(f"{name}: invalid replicas value {count}: use a number of 0 or more")
     return name, int(count)
 
 

@@ -1,4 +1,4 @@
-"""`pyswarm service create` and `update`: a spec from the command line's flags."""
+"""`pyswarm service create` and `update`: build a service spec from command-line flags."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 
 
 def with_auth(spec: ServiceSpec) -> ServiceSpec:
-    """The spec with the credentials that docker's configuration has for its image's registry."""
+    """Return the spec with the credentials for its image's registry, taken from Docker's configuration."""
     from cli.credentials import registry_auth
 
     return replace(spec, task=replace(spec.task, registry_auth=registry_auth(spec.task.container.image)))
 
 
 BLANK = ServiceSpec(task=TaskSpec(container=ContainerSpec(init=False)))
-"""What `create` starts from; docker says no to an init unless it is asked for."""
+"""The spec that `create` starts from. Like Docker, it disables init unless --init is given."""
 
 
 @click.command(cls=GoCommand, context_settings={"allow_interspersed_args": False})
@@ -54,7 +54,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
 
 
 def _warn_unpinned(made: Service, options: Mapping[str, Any]) -> None:
-    """docker's words for an image that is known by its tag alone."""
+    """Print Docker's warning for an image that is not pinned to a digest."""
     image = made.spec.task.container.image
     if "@" not in image and not options["no_resolve_image"]:
         warn(

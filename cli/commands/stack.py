@@ -50,7 +50,7 @@ def stack() -> None:
 
 
 def _no_file(context: click.Context, parameter: click.Parameter, name: str) -> str:
-    """Of a command that reads Compose files and was given none."""
+    """Reject a Compose file given as the stack name to a command that reads Compose files and has no -c."""
     reads = any(each.name == "files" for each in context.command.params)
     if (
         reads
@@ -59,7 +59,7 @@ def _no_file(context: click.Context, parameter: click.Parameter, name: str) -> s
         and Path(name).is_file()
     ):
         raise click.UsageError(
-            f"{name} is a file, not a stack's name: {context.command_path} -c {name} STACK"
+            f"{name} is a file, not a stack name: use {context.command_path} -c {name} STACK"
         )
     return name
 
@@ -68,7 +68,7 @@ stack_argument = click.argument("name", metavar="STACK", callback=_no_file, shel
 
 
 def _each_file(context: click.Context, parameter: click.Parameter, given: Sequence[str]) -> tuple[str, ...]:
-    """One `-c` may name several files, with commas between them, as docker's."""
+    """Split comma-separated values of `-c` into separate files, as Docker does."""
     files: list[str] = []
     for value in given:
         files += [value] if Path(value).exists() else value.split(",")
@@ -88,16 +88,22 @@ files_option = click.option(
 
 compose_options = option_set(
     files_option,
-    click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env."),
+    click.option(
+        "--env-file",
+        "env_files",
+        multiple=True,
+        metavar="FILE",
+        help="Read variables from this file instead of .env.",
+    ),
     click.option("--profile", "profiles", multiple=True, help="Enable a profile."),
-    click.option("--project-directory", default="", help="What relative paths are relative to."),
-    click.option("--strict", is_flag=True, help="Warnings are errors."),
+    click.option("--project-directory", default="", help="Base directory for relative paths."),
+    click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
-"""The options that say what to deploy."""
+"""The options that select what to deploy."""
 
 
 def specs_of(name: str, sources: Sources) -> StackSpecs:
-    """The stack's specs, after showing warnings. Raises Invalid with everything that is wrong."""
+    """Load the stack's specs and print any warnings. Raises Invalid with all errors found."""
     from compose import deployment
 
     check_name(name)
@@ -114,7 +120,11 @@ def specs_of(name: str, sources: Sources) -> StackSpecs:
 @stack.command(context_settings={"allow_interspersed_args": True})
 @compose_options
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
-@click.option("--dry-run", is_flag=True, help="Show what would change, change nothing.")
+@click.option(
+    "--dry-run",
+    is_flag=True,
+    help="Show what would change without changing anything. Exits with 1 if the deploy would be refused.",
+)
 @click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @click.option(
@@ -138,7 +148,7 @@ def deploy(
     no_build: bool,
     **options: Any,
 ) -> None:
-    """Deploy a new stack or update an existing stack, all of it or nothing."""
+    """Deploy a new stack or update an existing stack, atomically."""
     from compose import deployment
 
     specs = specs_of(name, Sources.of(options))
@@ -182,17 +192,17 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
 
 
 async def _warn_of_nodes(client: Client) -> None:
-    """Say which nodes take nothing of it, and why."""
+    """Warn about each node that accepts no new tasks, with the reason."""
     for node in await client.nodes():
         for finding in node.description.findings:
             if finding.severe:
                 warn(
-                    f"warning: {node.description.hostname} takes no new tasks: {finding.text}: {finding.remedy}"
+                    f"warning: {node.description.hostname} accepts no new tasks: {finding.text}: {finding.remedy}"
                 )
 
 
 async def build_all(client: Client, builds: Sequence[Build]) -> None:
-    """Build the stack's images on the manager's node, each once: the nodes get them from there."""
+    """Build each of the stack's images once, on the manager's node. Other nodes fetch them from there."""
     from compose.builds import in_order
 
     for each in in_order(builds):
@@ -200,8 +210,7 @@ async def build_all(client: Client, builds: Sequence[Build]) -> None:
 
 
 async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:
-    """Build one image and return its id. The build's own lines are shown when they are asked for, and when it
-    fails."""
+    """Build one image and return its id. The build output is shown at a verbose log level, and when the build fails."""
     from cli.builds.submit import build_on
     from cli.commands.image import nodes_say
 
@@ -238,7 +247,7 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
 
 
 def _verbose() -> bool:
-    """Whether the builds' own lines are wanted: --log-level info or debug."""
+    """Return whether to show build output, which --log-level info or debug enables."""
     return current_app().log_level in ("debug", "info")
 
 
@@ -247,17 +256,17 @@ def _verbose() -> bool:
 
 @stack.command()
 @compose_options
-@click.option("--prune", is_flag=True, help="Also plan the removal of what is no longer referenced.")
+@click.option("--prune", is_flag=True, help="Include the removal of services that are no longer referenced.")
 @click.option(
     "--format", type=click.Choice(("text", "json", "dot", "graph")), default="text", show_default=True
 )
-@click.option("--unchanged", is_flag=True, help="Also show what stays as it is.")
-@click.option("--detailed-exitcode", is_flag=True, help="Exit with 3 when there is something to change.")
+@click.option("--unchanged", is_flag=True, help="Also show unchanged objects.")
+@click.option("--detailed-exitcode", is_flag=True, help="Exit with 3 if there are changes.")
 @stack_argument
 def plan(
     name: str, prune: bool, format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
 ) -> None:
-    """Show what a deploy would change, field by field, and change nothing."""
+    """Show what a deploy would change, field by field, without changing anything."""
     specs = specs_of(name, Sources.of(options))
 
     async def work(client: Client) -> bool:
@@ -280,7 +289,7 @@ async def _show_plan(client: Client, specs: StackSpecs, prune: bool, format: str
 
 
 async def _summary(client: Client, specs: StackSpecs, prune: bool) -> str:
-    """The plan in one line: `shop: 3 to create`."""
+    """Return a one-line summary of the plan, such as `shop: 3 to create`."""
     from compose.plan import render_text
 
     return render_text(await _planned(client, specs, prune)).rstrip("\n").rpartition("\n")[2]
@@ -304,7 +313,13 @@ async def _planned(
 
 @stack.command()
 @files_option
-@click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env.")
+@click.option(
+    "--env-file",
+    "env_files",
+    multiple=True,
+    metavar="FILE",
+    help="Read variables from this file instead of .env.",
+)
 @click.option("--profile", "profiles", multiple=True, help="Enable a profile.")
 @click.option("--format", type=click.Choice(("yaml", "json")), default="yaml", show_default=True)
 @click.option("--skip-interpolation", is_flag=True, help="Leave variables in place.")
@@ -350,7 +365,7 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
     """List the services in the stack."""
     found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
     if not found:
-        warn(f"Nothing found in stack: {name}")  # which is no error: docker's `stack ps` alone has it as one
+        warn(f"Nothing found in stack: {name}")  # not an error in Docker, except for `stack ps`
         return
     if filters:
         matching = {each.id for each in await client.services(values.filters(filters))}
@@ -388,7 +403,7 @@ async def ps(
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @connected
 async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: float | None) -> None:
-    """Remove one or more stacks, and wait until their tasks have ended."""
+    """Remove one or more stacks, and wait until their tasks have stopped."""
     for name in names:
         check_name(name)
     removed: list[str] = []

@@ -1,4 +1,4 @@
-"""`pyswarm swarm`: update; init, join, leave, ca and the tokens by the names that docker has for them."""
+"""`pyswarm swarm`: `update`, plus init, join, leave, ca and the token commands under their Docker names."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cli.parsing.parameters import DURATION
 
 UI_PORT = 8443
 PAGE_HINT = """
-Every manager that has this address serves the page at https://MANAGER:{port} to people who sign in:
+Every manager that has this address serves the web UI at https://MANAGER:{port}. Create a user to sign in with:
 
     pyswarm user create NAME --role viewer
 """
@@ -27,41 +27,53 @@ if TYPE_CHECKING:
 @click.group(
     cls=LazyGroup,
     entries={
-        "init": Entry("cli.commands.cluster:init", "Start a cluster on this machine"),
+        "init": Entry("cli.commands.cluster:init", "Create a cluster on this machine"),
         "join": Entry("cli.commands.cluster:join", "Join a cluster as a worker or a manager"),
         "join-token": Entry("cli.commands.cluster:join_token", "Show or rotate the join tokens"),
         "leave": Entry("cli.commands.cluster:leave", "Leave the cluster"),
-        "ca": Entry("cli.commands.trust:ca", "Show or replace the root CA"),
+        "ca": Entry("cli.commands.trust:ca", "Show or rotate the root CA"),
         "unlock": Entry("cli.commands.trust:unlock", "Unlock this machine's manager"),
         "unlock-key": Entry("cli.commands.trust:unlock_key", "Show or rotate the unlock key"),
-        "backup": Entry("cli.commands.backup:backup", "Save the cluster's state in a file"),
-        "restore": Entry("cli.commands.backup:restore", "Start a cluster from a backup"),
+        "backup": Entry("cli.commands.backup:backup", "Save the cluster's state to a file"),
+        "restore": Entry("cli.commands.backup:restore", "Restore a cluster from a backup"),
     },
 )
 def swarm() -> None:
-    """Manage the cluster, by the names that docker has for it."""
+    """Manage the cluster with the commands of `docker swarm`."""
 
 
 @swarm.command()
-@click.option("--autolock/--no-autolock", default=None, help="Have managers locked when they start.")
+@click.option("--autolock/--no-autolock", default=None, help="Enable or disable manager autolock.")
 @click.option("--cert-expiry", type=DURATION, help="Validity period for node certificates.")
 @click.option("--dispatcher-heartbeat", type=DURATION, help="Dispatcher heartbeat period.")
-@click.option("--external-ca", multiple=True, help="Who signs: protocol=cfssl,url=https://...,cacert=FILE.")
+@click.option(
+    "--external-ca",
+    multiple=True,
+    help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
+)
 @click.option("--max-snapshots", type=int, help="Number of additional Raft snapshots to retain.")
 @click.option("--snapshot-interval", type=int, help="Number of log entries between Raft snapshots.")
 @click.option(
     "--rebalance",
     type=click.Choice(("off", "gentle")),
-    help="Whether healthy tasks move when a node joins or comes back; services may say otherwise.",
+    help="Whether to move healthy tasks when a node joins or returns. Services can override this.",
 )
 @click.option(
-    "--ui-addr", metavar="IP[:PORT]", help='Serve the page there on every manager (port 8443); "" ends that.'
+    "--ui-addr",
+    metavar="IP[:PORT]",
+    help='Serve the web UI on this address on every manager (default port 8443); "" disables it.',
 )
 @click.option(
-    "--ui-cert", metavar="FILE", help="PEM file of the page's certificate; \"\" for the node's own."
+    "--ui-cert",
+    metavar="FILE",
+    help="PEM file of the web UI's certificate; \"\" uses the node's certificate.",
 )
-@click.option("--ui-key", metavar="FILE", help="PEM file of its key.")
-@click.option("--task-history-limit", type=int, help="Ended tasks kept per slot; negative keeps all.")
+@click.option("--ui-key", metavar="FILE", help="PEM file of the key for --ui-cert.")
+@click.option(
+    "--task-history-limit",
+    type=int,
+    help="Number of stopped tasks to keep per slot; a negative value keeps all.",
+)
 @connected
 async def update(
     client: Client,
@@ -70,8 +82,8 @@ async def update(
     snapshot_interval: int | None,
     **given: Any,
 ) -> None:
-    """Update the settings of the whole cluster."""
-    _read_page(given)
+    """Update cluster-wide settings."""
+    _read_ui_flags(given)
     names = {"cert_expiry": "node_cert_expiry", "dispatcher_heartbeat": "heartbeat_period"}
     changes = {names.get(flag, flag): value for flag, value in given.items() if value is not None}
     if external_ca:
@@ -80,8 +92,9 @@ async def update(
     log = {name: value for name, value in log.items() if value is not None}
     if not changes and not log:
         raise click.UsageError(
-            "name a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, --external-ca, "
-            "--max-snapshots, --rebalance, --snapshot-interval, --task-history-limit, --ui-addr, --ui-cert"
+            "specify a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, "
+            "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --task-history-limit, "
+            "--ui-addr, --ui-cert"
         )
     cluster = await cluster_of(client)
     changes["raft"] = replace(cluster.spec.raft, **log)
@@ -93,11 +106,12 @@ async def update(
         click.echo(UNLOCK_HINT.format(key=await client.unlock_key()), nl=False)
 
 
-def _read_page(given: dict[str, Any]) -> None:
-    """Where and how the page is served, as the cluster's settings have it. Raises Invalid."""
+def _read_ui_flags(given: dict[str, Any]) -> None:
+    """Convert the --ui-* flags in `given` to cluster settings, in place. Raises UsageError if the certificate or key is
+    missing."""
     cert, key, address = given.pop("ui_cert"), given.pop("ui_key"), given["ui_addr"]
     if bool(cert) != bool(key):
-        raise click.UsageError("--ui-cert and --ui-key go together")
+        raise click.UsageError("--ui-cert and --ui-key must be used together")
     if cert is not None:
         given["ui_cert"] = Path(cert).read_text() if cert else ""
         given["ui_key"] = Path(key).read_bytes() if key else b""

@@ -50,16 +50,16 @@ KINDS = (
     },
 )
 def system() -> None:
-    """Manage the cluster as a whole."""
+    """Show cluster-wide information and free disk space."""
 
 
 @system.command()
 @format_option
 @click.option("-v", "--verbose", is_flag=True, help="Show each image, container and volume.")
-@click.option("--node", default="", help="One node alone (default: the whole cluster).")
+@click.option("--node", default="", help="Only show this node (default: the whole cluster).")
 @connected
 async def df(client: Client, format: str, verbose: bool, node: str) -> None:
-    """Show disk usage, summed over the nodes that answer."""
+    """Show disk usage, summed over all reachable nodes."""
     chosen = (
         [await node_client.chosen(client, node)]
         if node
@@ -68,7 +68,7 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
     answers = [await node_client.ask(client, DiskUse(), node=each) for each in chosen]
     if verbose:
         if format:
-            raise Invalid("--format and --verbose exclude each other")
+            raise Invalid("--format and --verbose cannot be used together")
         await _details(current_app(), client, chosen, answers)
         return
     shown = [_row(title, [answer.get(kind) or {} for answer in answers]) for kind, title in KINDS]
@@ -78,7 +78,7 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
 async def _details(
     app: App, client: Client, chosen: Sequence[str], answers: Sequence[dict[str, Any]]
 ) -> None:
-    """docker's tables of `system df -v`: each image, container and volume of the nodes."""
+    """Print the tables of `docker system df -v`: every image, container and volume on the nodes."""
     names = {each.id: each.description.hostname for each in await client.nodes()}
     own = (await client.info()).node_id
     found = [
@@ -106,7 +106,7 @@ async def _details(
 
 
 def _links(tasks: Sequence[Task], volume: str) -> int:
-    """How many of the containers mount the volume."""
+    """Count the containers that mount the volume."""
     return sum(any(m.source == volume for m in each.spec.container.mounts) for each in tasks)
 
 
@@ -140,7 +140,7 @@ async def prune(
     chosen = pruning.chosen(filters, current_app().now())
     if volumes and chosen.before is not None:
         raise Invalid(
-            'the "until" filter is not supported with --volumes: nobody knows when a volume was last used'
+            'the "until" filter is not supported with --volumes: the last use of a volume is not recorded'
         )
     what = ["all networks not used by at least one container"]
     plan = await plan_prune(client, chosen, named=False) if volumes else None

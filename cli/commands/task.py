@@ -1,4 +1,4 @@
-"""`pyswarm ps` and `pyswarm task`: the cluster's tasks and the containers in them."""
+"""`pyswarm ps` and `pyswarm task`: list and inspect the cluster's tasks and their containers."""
 
 from __future__ import annotations
 
@@ -47,15 +47,15 @@ CONTAINERS = Layout(
 )
 COMMAND_WIDTH = 20
 MANAGERS = ("id", "node", "service", "desired-state")
-"""Filters that the managers answer."""
+"""Filters that the managers evaluate; the client evaluates the rest."""
 
 
 Commands = tuple[Sequence[str], Sequence[str]]
 """An image's entrypoint and command."""
 
 
-def _words(spec: ContainerSpec, image: Commands) -> Sequence[str]:
-    """The command line of a container."""
+def _command_line(spec: ContainerSpec, image: Commands) -> Sequence[str]:
+    """Return a container's full command line."""
     entrypoint, cmd = image
     if spec.command:
         return [*spec.command, *(spec.args or ())]
@@ -71,10 +71,10 @@ def container_row(
     sizes: Mapping[str, int] | None = None,
     images: Mapping[str, Commands] | None = None,
 ) -> Struct:
-    """A row of `ps`; `sizes` are bytes of writable layers by their owner (a task, or a container made by hand),
-    `images` what the images run by themselves."""
+    """Build a row of `ps`. `sizes` maps the owner of a writable layer (a task or a standalone container) to its size in
+    bytes; `images` maps an image to its default entrypoint and command."""
     spec = task.spec.container
-    command = human.command(_words(spec, (images or {}).get(spec.image, ((), ()))))
+    command = human.command(_command_line(spec, (images or {}).get(spec.image, ((), ()))))
     shown = command if full else human.ellipsis(command, COMMAND_WIDTH)
     identifier = task.status.container_id or task.id
     node = nodes.get(task.node_id)
@@ -153,7 +153,8 @@ async def ps(
 
 
 async def _images(client: Client, tasks: Sequence[Task]) -> Mapping[str, Commands]:
-    """What the images of these tasks run, of those tasks that do not say it; what a node does not know is left out."""
+    """Return the default entrypoint and command of each image used by a task that sets no entrypoint. Both are empty if
+    the node cannot inspect the image."""
     found: dict[str, Commands] = {}
     for each in tasks:
         spec = each.spec.container
@@ -167,7 +168,7 @@ async def _images(client: Client, tasks: Sequence[Task]) -> Mapping[str, Command
 
 
 async def _sizes(client: Client, wanted: Collection[str]) -> Mapping[str, int]:
-    """Bytes of the writable layers on these nodes, by task."""
+    """Return the size in bytes of each task's writable layer on these nodes."""
     sizes: dict[str, int] = {}
     for node in await ready(client):
         if node.id in wanted:

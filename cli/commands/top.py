@@ -1,4 +1,4 @@
-"""`pyswarm top`: the whole cluster at a glance, live; of one container its processes, as docker has it."""
+"""`pyswarm top`: a live overview of the cluster's resource usage or, as in Docker, the processes of one container."""
 
 from __future__ import annotations
 
@@ -35,20 +35,20 @@ SERVICES = Layout(
 
 @dataclass(slots=True)
 class Use:
-    """What several containers take together."""
+    """The combined resource usage of several containers."""
 
     tasks: int = 0
     cpu: float = 0.0
-    """Processors."""
+    """Number of CPUs in use."""
     memory: int = 0
     received: float = 0.0
-    """Bytes in a second."""
+    """Bytes per second."""
     sent: float = 0.0
 
 
 @dataclass(slots=True)
 class Rates:
-    """Bytes in a second between the last two reports of each container."""
+    """Computes each container's network throughput, in bytes per second, from its last two reports."""
 
     _last: dict[str, ContainerStats] = field(default_factory=dict[str, ContainerStats])
     _rates: dict[str, tuple[float, float]] = field(default_factory=dict[str, tuple[float, float]])
@@ -66,7 +66,7 @@ class Rates:
 
 @dataclass(slots=True)
 class Watch:
-    """Follows the containers' figures from one look to the next."""
+    """Tracks container stats between refreshes."""
 
     _shares: Shares = field(default_factory=Shares)
     _rates: Rates = field(default_factory=Rates)
@@ -79,7 +79,7 @@ class Watch:
         figures: Iterable[ContainerStats],
         height: int,
     ) -> str:
-        """The screen, with as many services as fit: those that take most come first."""
+        """Render the screen with as many services as fit, highest CPU usage first."""
         running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
         by_node: dict[str, Use] = {each.id: Use() for each in nodes}
         by_service: dict[str, Use] = {each.id: Use() for each in services}
@@ -138,10 +138,10 @@ def _service(service: Service, use: Use, replicas: str) -> Struct:
 @click.command(cls=GoCommand, context_settings={"ignore_unknown_options": True})
 @click.argument("name", required=False, metavar="[TASK|SERVICE[.N]]", shell_complete=complete("task"))
 @click.argument("options", nargs=-1, metavar="[ps OPTIONS]", type=click.UNPROCESSED)
-@click.option("--no-stream", is_flag=True, help="Show it once.")
+@click.option("--no-stream", is_flag=True, help="Print once and exit.")
 @click.pass_context
 def top(context: click.Context, name: str | None, options: tuple[str, ...], no_stream: bool) -> None:
-    """Show what nodes and services use, live until it is interrupted; of a container its processes."""
+    """Show live resource usage of nodes and services until interrupted. Given a container, show its processes."""
     if name:
         from cli.commands.container import top as processes
 

@@ -1,4 +1,4 @@
-"""`pyswarm ca`, `unlock` and `unlock-key`: the root that nodes trust, and the lock on the managers' keys."""
+"""`pyswarm ca`, `unlock` and `unlock-key`: the cluster's root CA and manager autolock."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ if TYPE_CHECKING:
     from pyswarm.specs import ExternalCA
 
 LOOK = 0.2
-"""Seconds between two looks at a rotation."""
+"""Seconds between polls of a manager that was just unlocked."""
 UNLOCK_TIMEOUT = 60.0
-"""Seconds that a manager has to be at work after it was unlocked."""
+"""Seconds to wait for a manager to become ready after it is unlocked."""
 BAR = 40
 FEW = 5
-"""Nodes that are up and have yet to follow, whose names are shown."""
+"""Names of nodes that are up but have not rotated yet are shown only if there are at most this many."""
 UNLOCK_HINT = """To unlock a swarm manager after it restarts, run the `pyswarm unlock`
 command and provide the following key:
 
@@ -44,19 +44,19 @@ will not be able to restart the manager.
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """How far a root CA's replacement has come."""
+    """The progress of a root CA rotation."""
 
     digest: str
-    """Of the new root."""
+    """Digest of the new root."""
     certificates: int
-    """Nodes whose certificate it has signed."""
+    """Number of nodes with a certificate signed by the new root."""
     roots: int
-    """Nodes that trust it, and no other."""
+    """Number of nodes that trust only the new root."""
     nodes: int
     waiting: tuple[str, ...] = ()
-    """Names of the nodes that are not up, for which it waits."""
+    """Names of the nodes that are down and hold up the rotation."""
     behind: tuple[str, ...] = ()
-    """Names of those that are up and have yet to follow."""
+    """Names of the nodes that are up but have not rotated yet."""
 
     @property
     def done(self) -> bool:
@@ -64,7 +64,7 @@ class Rotation:
 
 
 def progress(cluster: Cluster, nodes: Sequence[Node]) -> Rotation:
-    """How far it is, by what every node says of itself."""
+    """Compute the rotation's progress from what each node reports."""
     from manager.orchestrator.rotation import settled
     from pyswarm.objects import NodeState
     from pyswarm.transport import pki
@@ -97,7 +97,7 @@ def _trusts_only(node: Node, root: str) -> bool:
 
 
 def shown(rotation: Rotation) -> str:
-    """The state of a rotation as docker shows it."""
+    """Format a rotation's progress as Docker does."""
     lines = [f"desired root digest: {rotation.digest}"]
     for what, count in (("TLS certificates", rotation.certificates), ("CA certificates", rotation.roots)):
         filled = BAR * count // max(rotation.nodes, 1)
@@ -108,7 +108,7 @@ def shown(rotation: Rotation) -> str:
         for name in rotation.waiting
     ]
     if 0 < len(rotation.behind) <= FEW:
-        lines.append(f"  still to follow: {', '.join(rotation.behind)}")
+        lines.append(f"  not rotated yet: {', '.join(rotation.behind)}")
     return "\n".join(lines)
 
 
@@ -116,9 +116,13 @@ def shown(rotation: Rotation) -> str:
 @click.option("--rotate", is_flag=True, help="Rotate the swarm CA.")
 @click.option("--ca-cert", type=click.Path(path_type=Path), help="PEM file of the root to rotate to.")
 @click.option("--ca-key", type=click.Path(path_type=Path), help="PEM file of that root's key.")
-@click.option("--cert-expiry", type=DURATION, default=None, help="Validity of node certificates from now on.")
-@click.option("--external-ca", multiple=True, help="Who signs: protocol=cfssl,url=https://...,cacert=FILE.")
-@click.option("-d", "--detach", is_flag=True, help="Do not wait until all nodes have followed.")
+@click.option("--cert-expiry", type=DURATION, default=None, help="Validity period for new node certificates.")
+@click.option(
+    "--external-ca",
+    multiple=True,
+    help="External CA that signs certificates: protocol=cfssl,url=https://...,cacert=FILE.",
+)
+@click.option("-d", "--detach", is_flag=True, help="Do not wait for the rotation to complete on all nodes.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @connected
 async def ca(
@@ -131,7 +135,7 @@ async def ca(
     detach: bool,
     quiet: bool,
 ) -> None:
-    """Display the root CA's certificate, or replace it while the cluster works."""
+    """Display the root CA certificate, or rotate it without downtime."""
     if not rotate:
         given = {
             "--ca-cert": ca_cert,
@@ -156,7 +160,7 @@ async def ca(
 
 
 def external_cas(texts: Sequence[str]) -> tuple[ExternalCA, ...]:
-    """`--external-ca`'s values. Raises Invalid."""
+    """Parse the values of `--external-ca`. Raises Invalid."""
     if not texts:
         return ()
     from manager.keys.external_ca import parse
@@ -185,7 +189,8 @@ async def _root(client: Client) -> str:
 
 
 async def _follow(client: Client, *, quiet: bool) -> None:
-    """Show how the rotation goes on until it is over. Managers may be away meanwhile: it goes on by itself."""
+    """Show the rotation's progress until it completes. Tolerates unavailable managers, since the rotation continues
+    regardless."""
     last: Rotation | None = None
     drawn = 0
     while last is None or not last.done:
@@ -212,10 +217,10 @@ async def _follow(client: Client, *, quiet: bool) -> None:
 @click.option("--rotate", is_flag=True, help="Rotate unlock key.")
 @connected
 async def unlock_key(client: Client, quiet: bool, rotate: bool) -> None:
-    """Show, or rotate, the key that unlocks managers after they were started."""
+    """Show or rotate the key that unlocks managers after a restart."""
     key = await client.unlock_key(rotate=rotate)
     if not key:
-        raise Conflict("no unlock key is set: `pyswarm swarm update --autolock=true` has managers locked")
+        raise Conflict("no unlock key is set: enable autolock with `pyswarm swarm update --autolock=true`")
     if quiet:
         click.echo(key)
         return
@@ -226,7 +231,7 @@ async def unlock_key(client: Client, quiet: bool, rotate: bool) -> None:
 
 @click.command(cls=GoCommand)
 def unlock() -> None:
-    """Unlock this machine's manager, which was started with its keys locked; asks for the key, or reads it from
+    """Unlock this machine's manager after a restart with autolock enabled. Prompts for the key, or reads it from
     standard input."""
     app = current_app()
     if sys.stdin.isatty():
@@ -234,11 +239,12 @@ def unlock() -> None:
     else:
         key = sys.stdin.readline()
     app.run(lambda client: client.unlock(key.strip()))
-    asyncio.run(_at_work(app))
+    asyncio.run(_wait_until_unlocked(app))
 
 
-async def _at_work(app: App) -> None:
-    """Until the manager answers as one that is not locked. Raises what it says last."""
+async def _wait_until_unlocked(app: App) -> None:
+    """Wait until the manager answers and is no longer locked. Raises Unavailable with its last error after a
+    timeout."""
     from pyswarm.client import Client
 
     end = asyncio.get_running_loop().time() + UNLOCK_TIMEOUT
@@ -249,5 +255,5 @@ async def _at_work(app: App) -> None:
                 return
         except (Locked, Unavailable) as error:
             if asyncio.get_running_loop().time() > end:
-                raise Unavailable(f"the manager was unlocked, but does not answer yet: {error}") from None
+                raise Unavailable(f"the manager was unlocked but is not responding yet: {error}") from None
         await asyncio.sleep(LOOK)

@@ -1,4 +1,4 @@
-"""`pyswarm ui`: the page on which people see their cluster, for as long as this command runs."""
+"""`pyswarm ui`: serve the web UI locally for as long as the command runs."""
 
 from __future__ import annotations
 
@@ -24,13 +24,16 @@ if TYPE_CHECKING:
 
 @click.command(cls=GoCommand)
 @click.option(
-    "--port", default=0, type=click.IntRange(0, 65535), help="Port on loopback; any free one by default."
+    "--port",
+    default=0,
+    type=click.IntRange(0, 65535),
+    help="Port to listen on, on loopback (default: any free port).",
 )
-@click.option("--open/--no-open", "opens", default=True, help="Open the browser, where there is one.")
+@click.option("--open/--no-open", "opens", default=True, help="Open a browser if one is available.")
 @connected
 async def ui(client: Client, port: int, opens: bool) -> None:
-    """Open the cluster's web page. It is served to this machine alone, until Ctrl-C."""
-    user = (await client.info()).user  # who cannot reach the cluster learns it here
+    """Open the cluster's web UI. It is served only to this machine, until you press Ctrl-C."""
+    user = (await client.info()).user  # fail early if the cluster is unreachable
     from aiohttp import web
 
     from web import state
@@ -51,7 +54,7 @@ async def ui(client: Client, port: int, opens: bool) -> None:
 
         def invite() -> str:
             address = f"http://127.0.0.1:{number}/#token={auth.token()}"
-            click.echo(f"The cluster's page: {address}")
+            click.echo(f"Web UI: {address}")
             state.invite(page, auth.owner)
             return address
 
@@ -70,15 +73,15 @@ def _listen(port: int) -> socket.socket:
     try:
         return socket.create_server(("127.0.0.1", port))
     except OSError as error:
-        raise Conflict(f"port {port} cannot be had on this machine: {error.strerror}") from None
+        raise Conflict(f"cannot listen on port {port}: {error.strerror}") from None
 
 
 def _explain(port: int) -> None:
-    """What people have to know; more of it where the browser is on another machine."""
+    """Print usage hints, including an SSH tunnel command if the user is logged in remotely."""
     if os.environ.get("SSH_CONNECTION"):
         click.echo(f"From your own machine: ssh -L {port}:127.0.0.1:{port} {socket.gethostname()}", err=True)
-    again = "Enter for a new address, " if sys.stdin.isatty() else ""
-    click.echo(f"It lets one browser in. {again}Ctrl-C ends it.", err=True)
+    again = "Press Enter for a new link. " if sys.stdin.isatty() else ""
+    click.echo(f"The link works only once. {again}Press Ctrl-C to stop.", err=True)
 
 
 def _has_browser() -> bool:
@@ -92,7 +95,7 @@ def _has_browser() -> bool:
 
 
 def _typed(invite: Callable[[], str]) -> None:
-    """A line on the terminal asks for a new address."""
+    """Print a new link when the user presses Enter."""
     if os.read(0, 4096):
         invite()
     else:

@@ -1,4 +1,4 @@
-"""`pyswarm user`: the people whom the cluster knows, and what they may do."""
+"""`pyswarm user`: manage the cluster's users and their roles."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ LAYOUT = Layout(
 
 @click.group(cls=LazyGroup)
 def user() -> None:
-    """Manage the people who may use the cluster."""
+    """Manage users and their roles."""
 
 
 def _role_option(help: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
@@ -37,7 +37,8 @@ _stdin_option = click.option("--password-stdin", is_flag=True, help="Take the pa
 
 
 def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
-    """As typed twice, or from standard input; "" where none is needed and nobody can be asked."""
+    """Prompt twice for a password, or read it from standard input. Returns "" if it is optional and there is no
+    terminal."""
     if from_stdin:
         return sys.stdin.readline().rstrip("\r\n")
     if not sys.stdin.isatty():
@@ -46,7 +47,7 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
         return ""
     if needed:
         return click.prompt(prompt, hide_input=True, confirmation_prompt=True, err=True)
-    more = f"{prompt} (empty: contexts alone, no sign-in)"
+    more = f"{prompt} (leave empty for command-line access only)"
     return click.prompt(
         more, default="", show_default=False, hide_input=True, confirmation_prompt=True, err=True
     )
@@ -54,11 +55,11 @@ def _password(from_stdin: bool, prompt: str, *, needed: bool = True) -> str:
 
 @user.command()
 @click.argument("name", metavar="USER")
-@_role_option("viewer (default), operator or admin; for all stacks, or for some. Several add up.")
+@_role_option("viewer (default), operator or admin, for all stacks or only the listed ones. Can be repeated.")
 @_stdin_option
 def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
-    """Create a user. They sign in on the managers' page with their password, and use the command line with a context
-    from `pyswarm context export --user USER`."""
+    """Create a user. The user signs in to the web UI with a password, and uses the command line with a context from
+    `pyswarm context export --user USER`."""
     from pyswarm.api import SaveUserRequest
 
     request = SaveUserRequest(
@@ -72,15 +73,15 @@ def create(name: str, roles: tuple[str, ...], password_stdin: bool) -> None:
 
 @user.command()
 @click.argument("name", metavar="USER")
-@_role_option("All roles from now on: see `pyswarm user create --help`.")
-@click.option("--revoke", is_flag=True, help="End all of their contexts and sessions.")
+@_role_option("Replace the user's roles (see `pyswarm user create --help`).")
+@click.option("--revoke", is_flag=True, help="Revoke all of the user's contexts and sessions.")
 @connected
 async def update(client: Client, name: str, roles: tuple[str, ...], revoke: bool) -> None:
-    """Change what a user may do. It counts at once, in contexts and sessions that there are too."""
+    """Change a user's roles. The change applies immediately, also to existing contexts and sessions."""
     from pyswarm.api import SaveUserRequest
 
     if not roles and not revoke:
-        raise click.UsageError("say what to change: --role or --revoke")
+        raise click.UsageError("specify what to change: --role or --revoke")
     click.echo((await client.save_user(SaveUserRequest(name=name, grants=grants(roles), renew=revoke))).name)
 
 
@@ -102,7 +103,7 @@ async def list_users(client: Client, format: str, quiet: bool) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="USER...")
 @connected
 async def remove(client: Client, names: tuple[str, ...]) -> None:
-    """Remove one or more users. Their contexts and sessions end at once."""
+    """Remove one or more users. Their contexts and sessions are revoked immediately."""
     await remove_each(names, client.remove_user)
 
 
@@ -110,11 +111,11 @@ async def remove(client: Client, names: tuple[str, ...]) -> None:
 @click.argument("name", metavar="[USER]", default="")
 @_stdin_option
 def password(name: str, password_stdin: bool) -> None:
-    """Set a user's password, or your own. All of their sessions on the managers' page end."""
+    """Set a user's password, or your own. This signs the user out of all web UI sessions."""
     app = current_app()
     me = app.run(lambda client: client.info()).user
     if not name and me is None:
-        raise click.UsageError("name a user")
+        raise click.UsageError("specify a user")
     current = ""
     if me is not None and not any(grant.role == "admin" for grant in me.grants):
         current = (

@@ -1,1 +1,1 @@
-"""`pyswarm compose`: docker compose's commands, a file each."""
+"""`pyswarm compose`: the commands of `docker compose`."""

@@ -1,7 +1,6 @@
-"""`pyswarm compose up` in the foreground: everybody's log, until all have ended or somebody presses Ctrl-C.
+"""`pyswarm compose up` in the foreground: streams all logs until every container has exited or the user presses Ctrl-C.
 
-The first Ctrl-C (or SIGTERM) stops the services as `compose stop` does, the second kills their processes.
-"""
+The first Ctrl-C (or SIGTERM) stops the services as `compose stop` does; the second kills their processes."""
 
 from __future__ import annotations
 
@@ -23,11 +22,12 @@ from pyswarm.objects import Service, alive
 
 INTERRUPTED = 130
 MARGIN = 1.0
-"""Seconds that a node's clock may be behind ours, for "what was logged since we began"."""
+"""Seconds by which a node's clock may lag behind ours, allowed for when requesting the logs since the command
+started."""
 
 
 class Foreground:
-    """One `up` that stays. `run` returns the exit code."""
+    """A foreground `compose up`. `run` returns the exit code."""
 
     def __init__(
         self,
@@ -58,13 +58,14 @@ class Foreground:
         self._interrupts = 0
         self._pressed = asyncio.Event()
         self._codes: dict[str, int] = {}
-        """Exit code of each task that has ended, by its id."""
+        """Exit code of each task that has exited, by task id."""
         self._first: Container | None = None
-        """The container whose end made the others stop."""
+        """The container whose exit caused the others to be stopped."""
         self._ill = unhealthy_task_ids(scope.tasks)
 
     async def run(self, *works: Awaitable[None]) -> int:
-        """Show and wait. `works` run meanwhile, even with no container left; everything ends with their failure."""
+        """Stream the logs until the containers exit. `works` run concurrently and keep this going even with no
+        container left; if one of them fails, its error is raised."""
         shown = [each for each in self._services() if short_name(each) in self._shown]
         printer = Printer(shown, apart=True, **self._options)
         request = LogsRequest(services=tuple(each.id for each in shown), follow=True, since=self._since)
@@ -88,14 +89,15 @@ class Foreground:
         self._pressed.set()
 
     async def _watch(self, running: Sequence[asyncio.Future[None]], *, stay: bool) -> None:
-        """Return when every container has ended for good (unless this is to `stay`), or has been stopped."""
+        """Wait until all containers have been stopped or, unless `stay` is set, have exited without a pending
+        restart."""
         while True:
             await self._scope.refresh()
             if self._interrupts:
                 click.echo("\nGracefully stopping... (press Ctrl+C again to force)", err=True)
                 await self._stop()
                 return
-            over = self._look()
+            over = self._report_exits()
             if self._first is not None:
                 click.echo("Aborting on container exit...", err=True)
                 await self._stop()
@@ -111,8 +113,9 @@ class Foreground:
         await first_result(self._pressed.wait(), self._scope.news())
         self._pressed.clear()
 
-    def _look(self) -> bool:
-        """Say which containers have ended since the last look; whether all have. Raises NotStarted."""
+    def _report_exits(self) -> bool:
+        """Report the containers that exited since the last check, and return whether all have exited. Raises
+        NotStarted."""
         services = self._services()
         mine = containers(services, self._scope.tasks)
         for each in mine:
@@ -124,19 +127,19 @@ class Foreground:
             if each.task.status.timestamp and each.task.status.timestamp < self._since:
                 continue
             click.echo(f"{each.short} exited with code {exit_code(each.task)}")
-            if self._first is None and not each.restarts and self._counts(each):
+            if self._first is None and not each.restarts and self._aborts_others(each):
                 self._first = each
         found = standing(services, self._scope.tasks, healthy=False, now=self._scope.app.now())
         if problems := obstacles(found, services, self._scope.tasks, self._ill):
             raise NotStarted("\n".join(problems))
         return not found.waiting and all(each.over for each in mine)
 
-    def _counts(self, each: Container) -> bool:
-        """Whether the end of this container is one that makes the others stop."""
+    def _aborts_others(self, each: Container) -> bool:
+        """Return whether this container's exit should stop the others."""
         return self._abort == "exit" or (self._abort == "failure" and exit_code(each.task) != 0)
 
     async def _stop(self) -> None:
-        """Stop everything; kill it when Ctrl-C comes again."""
+        """Stop all services, and kill them if Ctrl-C is pressed again."""
         services = self._services()
         before = self._interrupts
         async with run_concurrently(halt(self._scope, services, self._grace)) as (stopping,):
@@ -157,7 +160,8 @@ class Foreground:
         await signal_tasks(self._scope, living, "SIGKILL")
 
     def _code(self) -> int:
-        """That of --exit-code-from, of the container whose end stopped all, or of an interrupt."""
+        """Return the exit code: that of the --exit-code-from service, of the container that caused the abort, or of an
+        interrupt."""
         if self._code_from:
             mine = [
                 each

@@ -1,4 +1,4 @@
-"""`pyswarm compose config`: the project as it was understood, or lists of what is in it. Needs no cluster."""
+"""`pyswarm compose config`: prints the resolved project, or lists its services, images and so on. Needs no cluster."""
 
 from __future__ import annotations
 
@@ -27,7 +27,12 @@ _LISTS = ("services", "images", "volumes", "networks", "models", "profiles", "va
 @click.command(cls=ComposeCommand)
 @source_options
 @click.option("-p", "--project-name", default="", hidden=True)
-@click.option("--format", type=click.Choice(("yaml", "json", "table")), default=None, help="yaml or json.")
+@click.option(
+    "--format",
+    type=click.Choice(("yaml", "json", "table")),
+    default=None,
+    help="Output format: yaml or json.",
+)
 @click.option("-o", "--output", default="", help="Save to file (default to stdout).")
 @click.option("-q", "--quiet", is_flag=True, help="Only validate, print nothing.")
 @click.option("--services", "list_services", is_flag=True, help="Print the service names, one per line.")
@@ -41,12 +46,14 @@ _LISTS = ("services", "images", "volumes", "networks", "models", "profiles", "va
     "--environment", "list_environment", is_flag=True, help="Print environment used for interpolation."
 )
 @click.option("--hash", "hash_of", default="", metavar="SERVICE|*", help="Print the service config hash.")
-@click.option("--no-env-resolution", is_flag=True, help="Leave the services' env files unread.")
+@click.option("--no-env-resolution", is_flag=True, help="Don't resolve service env files.")
 @click.option("--no-consistency", is_flag=True, help="Don't check model consistency.")
 @click.option("--no-interpolate", is_flag=True, help="Don't interpolate environment variables.")
 @click.option("--no-normalize", is_flag=True, help="Don't normalize compose model.")
 @click.option("--no-path-resolution", is_flag=True, help="Don't resolve file paths.")
-@click.option("--resolve-image-digests", is_flag=True, help="Pin image tags to digests: asks the registries.")
+@click.option(
+    "--resolve-image-digests", is_flag=True, help="Pin image tags to digests by querying the registries."
+)
 @click.option("--lock-image-digests", is_flag=True, help="Print an override file with image digests.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 def config(
@@ -62,8 +69,8 @@ def config(
     chosen = next((kind for kind in _LISTS if options[f"list_{kind}"]), "")
     if no_interpolate and (chosen not in ("", "variables") or hash_of or names or _digests(options)):
         raise Invalid(
-            "--no-interpolate prints the whole model: it goes with --format, --output, --quiet, "
-            "--no-normalize, --no-path-resolution and --variables alone"
+            "--no-interpolate prints the whole model, and can only be combined with --format, --output, "
+            "--quiet, --no-normalize, --no-path-resolution and --variables"
         )
     sources = Sources.of(options)
     if chosen == "variables":
@@ -109,7 +116,7 @@ def _passes(options: Mapping[str, Any]) -> Passes:
 
 
 def _print(text: str, output: str) -> None:
-    """To the file, or standard output."""
+    """Write the text to the file `output`, or to standard output."""
     if output:
         Path(output).write_text(text)
     else:
@@ -117,7 +124,7 @@ def _print(text: str, output: str) -> None:
 
 
 def _narrowed(project: Project, names: Sequence[str]) -> Project:
-    """The project with these services and what they depend on."""
+    """Return the project reduced to these services and their dependencies."""
     from cli.compose.local import closure
     from compose.tree import mapping
 
@@ -128,11 +135,11 @@ def _narrowed(project: Project, names: Sequence[str]) -> Project:
 
 
 def _with_services(project: Project, nodes: dict[str, Node]) -> Project:
-    """The project with other trees of its services."""
+    """Return the project with the YAML nodes of its services replaced."""
     from compose.tree import mapping
 
     services = project.tree.get("services")
-    assert services is not None, "there are services: they were found in it"
+    assert services is not None, "the nodes came from the project's services"
     entries = {**mapping(project.tree), "services": services.replaced(nodes)}
     return replace(project, tree=project.tree.replaced(entries))
 
@@ -141,9 +148,9 @@ def _with_services(project: Project, nodes: dict[str, Node]) -> Project:
 
 
 def _pinned(project: Project) -> Project:
-    """The project with each image's digest behind its name, as the registries have it now.
+    """Return the project with each image pinned to its current digest in the registry.
 
-    Raises NotFound, PermissionDenied or Unavailable as the registry answers."""
+    Raises NotFound, PermissionDenied or Unavailable, depending on the registry's response."""
     from compose.tree import mapping
 
     known: dict[str, str] = {}
@@ -160,7 +167,7 @@ def _pinned(project: Project) -> Project:
 
 
 def _pinned_name(image: str) -> str:
-    """`docker.io/library/postgres:16@sha256:...`, docker compose's way to write it."""
+    """Return the image name in the pinned form that Docker Compose uses: `docker.io/library/postgres:16@sha256:...`."""
     from cli.credentials import registry_auth
     from node_agent.images.auth import decode_header
     from node_agent.images.registry import Registry
@@ -174,7 +181,7 @@ def _pinned_name(image: str) -> str:
 
 
 def _locks(project: Project) -> dict[str, object]:
-    """An override file that holds the images alone."""
+    """Return an override file that contains only the images."""
     from compose.tree import mapping
 
     services = {
@@ -189,7 +196,7 @@ def _locks(project: Project) -> dict[str, object]:
 
 
 def _listed(project: Project, kind: str) -> str:
-    """What `--services`, `--images`, ... print."""
+    """Return the output of `--services`, `--images` or another list option."""
     if kind == "environment":
         return "".join(f"{key}={value}\n" for key, value in sorted(project.environment.items()))
     if kind == "images":

@@ -1,4 +1,4 @@
-"""`pyswarm compose cp`: files between a container and this machine, as tar through `exec`."""
+"""`pyswarm compose cp`: copies files between a container and this machine by running tar through `exec`."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from pyswarm.objects import Task
 
 
 class NotCopied(PyswarmError):
-    """The container's tar failed; the text is what it said."""
+    """tar failed in the container. The message is its error output."""
 
 
 def parse(source: str, target: str) -> tuple[str, str, str, bool]:
-    """(service, path in the container, path here, whether it goes into the container). Raises Invalid."""
+    """Return (service, container path, local path, whether the copy goes into the container). Raises Invalid."""
     inside, outside = _service(source), _service(target)
     if (inside is None) == (outside is None):
-        raise Invalid("one side must be SERVICE:PATH, the other a path here or -")
+        raise Invalid("one argument must be SERVICE:PATH, and the other a local path or -")
     if inside is not None:
         return inside[0], inside[1], target, False
     assert outside is not None, "one of them is not None"
@@ -37,7 +37,7 @@ def parse(source: str, target: str) -> tuple[str, str, str, bool]:
 
 
 def _service(text: str) -> tuple[str, str] | None:
-    """`web:/etc` in its parts; None for a path here."""
+    """Split `web:/etc` into service and path. Returns None for a local path."""
     if text == "-" or text.startswith(("/", ".")):
         return None
     name, separator, path = text.partition(":")
@@ -93,7 +93,7 @@ async def _upload(scope: Scope, task: Task, here: str, inside: str, keep: bool, 
         raise NotFound(f"no such file or directory: {here}")
     into = inside.endswith("/") or await _is_directory(scope, task, inside)
     place = inside if into else posixpath.dirname(inside) or "/"
-    # docker copies what is in a directory when it is written `directory/.`
+    # like Docker, copy a directory's contents when it is written as `directory/.`
     name = "." if here.endswith("/.") else path.name if into else posixpath.basename(inside)
     if path.is_dir() and not into:
         place, name = inside, "."
@@ -106,7 +106,7 @@ async def _upload(scope: Scope, task: Task, here: str, inside: str, keep: bool, 
 
 
 def owned_by_root(info: tarfile.TarInfo) -> tarfile.TarInfo:
-    """Owned by root in the container, as docker compose has it without --archive."""
+    """Make a tar entry owned by root, as Docker Compose does without --archive."""
     info.uid = info.gid = 0
     info.uname = info.gname = ""
     return info
@@ -142,8 +142,8 @@ async def _download(scope: Scope, task: Task, inside: str, here: str, keep: bool
 def extract(
     tar: tarfile.TarFile, name: str, target: Path, *, contents: bool = False, keep: bool = False
 ) -> None:
-    """Unpack the entry `name` as `target`, or below it where that is a directory. Nothing is written outside of
-    there, whatever the archive says. Raises Invalid."""
+    """Unpack the entry `name` as `target`, or into `target` if that is a directory. Never writes outside that location,
+    whatever the archive contains. Raises Invalid."""
     if target.is_dir():
         place, renamed = target, "." if contents else name
     elif str(target).endswith(os.sep):
@@ -162,4 +162,4 @@ def extract(
         try:
             unpack_data(tar, member, place, keep=keep)
         except tarfile.TarError as error:
-            raise Invalid(f"refused what the container sent: {error}") from None
+            raise Invalid(f"rejected the archive from the container: {error}") from None

@@ -1,4 +1,4 @@
-"""The Compose files that a command is about: the options between `compose` and the command, and the project in them."""
+"""Loads the project of a command from its Compose files and the options between `compose` and the command name."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ _KEY = "pyswarm.compose"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sources:
-    """What a project is read from, by the names of the options that say it. Reading raises Invalid with every problem,
-    each with the line that it is about when a person reads it."""
+    """The inputs from which a project is loaded, named after their options. Loading raises Invalid with all problems
+    found; on a terminal each comes with its source line."""
 
     files: tuple[str, ...] = ()
-    """`-` is standard input."""
+    """Compose files; `-` means standard input."""
     project_name: str = ""
     env_files: tuple[str, ...] = ()
     profiles: tuple[str, ...] = ()
@@ -40,7 +40,7 @@ class Sources:
 
     @classmethod
     def of(cls, options: Mapping[str, Any]) -> Sources:
-        """By a command's options, after those between `compose` and its name."""
+        """Combine a command's own options with those given between `compose` and the command name."""
         before = settings().sources
         return cls(
             files=(*before.files, *options["files"]),
@@ -58,7 +58,7 @@ class Sources:
     def project(
         self, passes: Passes | None = None, use: Callable[[Project], object] | None = None
     ) -> Project:
-        """Without `passes`, all of them run. For `use` see `load_project`."""
+        """Load the project. Without `passes`, all loader passes run. For `use`, see `load_project`."""
         from compose.load import ALL_PASSES, load_project
 
         with explained():
@@ -68,27 +68,29 @@ class Sources:
                 strict=self.strict,
                 use=use,
                 passes=passes or ALL_PASSES,
-                **self._around(),
+                **self._load_arguments(),
             )
 
     def template(self, passes: Passes | None = None) -> dict[str, object]:
-        """The model with the variables left in place."""
+        """Load the model without interpolating variables."""
         from compose.load import ALL_PASSES, load_template
 
         with explained():
             return load_template(
-                self.files, profiles=self.profiles, passes=passes or ALL_PASSES, **self._around()
+                self.files, profiles=self.profiles, passes=passes or ALL_PASSES, **self._load_arguments()
             )
 
     def variables(self) -> list[Variable]:
-        """The variables of all files, by name."""
+        """Return the variables used in all files, sorted by name."""
         from compose.load import list_variables
 
         with explained():
-            return sorted(list_variables(self.files, **self._around()), key=lambda variable: variable.name)
+            return sorted(
+                list_variables(self.files, **self._load_arguments()), key=lambda variable: variable.name
+            )
 
-    def _around(self) -> _Around:
-        return _Around(
+    def _load_arguments(self) -> _LoadArguments:
+        return _LoadArguments(
             project_directory=self.directory,
             project_name=self.project_name or None,
             env_files=[Path(each) for each in self.env_files],
@@ -97,8 +99,8 @@ class Sources:
         )
 
 
-class _Around(TypedDict):
-    """What every reader of `compose.load` takes beside the files."""
+class _LoadArguments(TypedDict):
+    """The arguments, other than the files, that all loaders in `compose.load` take."""
 
     project_directory: Path | None
     project_name: str | None
@@ -122,14 +124,15 @@ def remember(ctx: click.Context, settings: Settings) -> None:
 
 
 def settings() -> Settings:
-    """Those of the command that is running."""
+    """Return the settings of the running command."""
     found = click.get_current_context().meta.get(_KEY)
     return found if isinstance(found, Settings) else Settings()
 
 
 @contextmanager
 def explained() -> Generator[None]:
-    """Raise Compose's problems as one error, with excerpts on a terminal and a line each elsewhere."""
+    """Convert Compose errors to one Invalid error, with source excerpts on a terminal and one line per problem
+    otherwise."""
     from compose.errors import ComposeErrors
 
     try:
@@ -139,7 +142,7 @@ def explained() -> Generator[None]:
 
 
 def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Problem]:
-    """Those of reading and of converting, each once. Raises Invalid with them if `strict`."""
+    """Return the warnings from loading and converting, without duplicates. With `strict`, raise them as Invalid."""
     found = list(dict.fromkeys((*project.warnings, *specs.warnings)))
     if strict and found:
         raise Invalid("\n".join(str(each) for each in found))
@@ -147,13 +150,13 @@ def warnings_of(project: Project, specs: StackSpecs, strict: bool) -> list[Probl
 
 
 def show_warnings(warnings: Sequence[Problem]) -> None:
-    """One line each on standard error."""
+    """Print each warning on its own line to standard error."""
     for each in warnings:
         warn(f"warning: {each}")
 
 
 def rendered(model: object, format: str | None) -> str:
-    """A model in canonical form as JSON, or else YAML."""
+    """Render a canonical model as JSON if `format` is "json", and as YAML otherwise."""
     from compose.project import render
 
     return render(model, "json" if format == "json" else "yaml")

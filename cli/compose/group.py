@@ -1,4 +1,4 @@
-"""`pyswarm compose`: the group with docker compose's options, and the commands that need no cluster."""
+"""The `pyswarm compose` group, with Docker Compose's global options, and the commands that need no cluster."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _ENTRIES = {
         "cli.compose.config:config", "Parse, resolve and render compose file in canonical format"
     ),
     "cp": Entry("cli.compose.copy:cp", "Copy files between a service container and this machine"),
-    "create": Entry(f"{_UP}:create", "Create what services need, and do not start them"),
+    "create": Entry(f"{_UP}:create", "Create services without starting them"),
     "down": Entry("cli.compose.down:down", "Stop and remove containers, networks"),
     "events": Entry(f"{_LOOK}:events", "Receive real time events from containers"),
     "exec": Entry(f"{_RUN}:exec_command", "Execute a command in a running container"),
@@ -40,7 +40,7 @@ _ENTRIES = {
     "run": Entry(f"{_RUN}:run", "Run a one-off command on a service"),
     "scale": Entry(f"{_UP}:scale", "Scale services"),
     "start": Entry(f"{_UP}:start", "Start services"),
-    "stats": Entry("cli.compose.stats:stats", "Display the containers' use of resources"),
+    "stats": Entry("cli.compose.stats:stats", "Display the resource usage of containers"),
     "stop": Entry("cli.compose.down:stop", "Stop services"),
     "top": Entry(f"{_LOOK}:top", "Display the running processes"),
     "unpause": Entry("cli.compose.down:unpause", "Unpause services"),
@@ -51,15 +51,15 @@ _ENTRIES = {
     "watch": Entry("cli.compose.watch:watch", "Rebuild or refresh containers when files are updated"),
 }
 REFUSED = {
-    "commit": "images are made by `compose build` alone",
-    "export": "images are made by `compose build` alone",
-    "publish": "applications are files here: commit them",
+    "commit": "images are created only by `compose build`",
+    "export": "images are created only by `compose build`",
+    "publish": "share a project by committing its Compose files",
     "bridge": "there is no other model to convert to",
 }
 
 
 class _Group(LazyGroup):
-    """The group, and docker compose's commands that pyswarm has not: refused with the reason."""
+    """The `compose` group. It refuses unsupported Docker Compose commands with a reason."""
 
     command_class = ComposeCommand
 
@@ -81,11 +81,17 @@ class _Group(LazyGroup):
     help="Compose file; repeat for overrides, - for stdin.",
 )
 @click.option("-p", "--project-name", default="", help="Project name.")
-@click.option("--env-file", "env_files", multiple=True, metavar="FILE", help="Instead of .env.")
+@click.option(
+    "--env-file",
+    "env_files",
+    multiple=True,
+    metavar="FILE",
+    help="Read variables from this file instead of .env.",
+)
 @click.option("--profile", "profiles", multiple=True, help="Enable a profile.")
-@click.option("--project-directory", default="", help="What relative paths are relative to.")
+@click.option("--project-directory", default="", help="Base directory for relative paths.")
 @click.option("--workdir", default="", hidden=True)
-@click.option("--strict", is_flag=True, help="Warnings are errors.")
+@click.option("--strict", is_flag=True, help="Treat warnings as errors.")
 @click.option(
     "--ansi",
     type=click.Choice(("never", "always", "auto")),
@@ -99,10 +105,14 @@ class _Group(LazyGroup):
     envvar="COMPOSE_PROGRESS",
     help="Set type of progress output.",
 )
-@click.option("--parallel", type=int, default=-1, help="Accepted; the managers decide what runs in parallel.")
-@click.option("--dry-run", is_flag=True, help="Show what would be done, do nothing.")
-@click.option("--all-resources", is_flag=True, help="Not supported: what no service uses is not made.")
-@click.option("--compatibility", is_flag=True, help="Not supported: names are `project-service-1`.")
+@click.option("--parallel", type=int, default=-1, help="Ignored: the managers decide what runs in parallel.")
+@click.option("--dry-run", is_flag=True, help="Show what would be done without doing it.")
+@click.option(
+    "--all-resources", is_flag=True, help="Not supported: resources that no service uses are never created."
+)
+@click.option(
+    "--compatibility", is_flag=True, help="Not supported: containers are always named `project-service-1`."
+)
 @click.pass_context
 def compose(
     ctx: click.Context,
@@ -116,11 +126,13 @@ def compose(
     compatibility: bool,
     **options: Any,
 ) -> None:
-    """Run a Compose project on one node, with docker compose's commands."""
+    """Run a Compose project on one node, with the commands of `docker compose`."""
     if all_resources:
-        refuse("--all-resources", "what no service uses is not made")
+        refuse("--all-resources", "resources that no service uses are never created")
     if compatibility:
-        refuse("--compatibility", "names are `project-service-1`, as docker compose makes them now")
+        refuse(
+            "--compatibility", "containers are always named `project-service-1`, as in current Docker Compose"
+        )
     if parallel != -1:
         warn("warning: --parallel has no effect: the managers decide what runs in parallel")
     sources = Sources(project_directory=project_directory or workdir, **options)
@@ -132,16 +144,16 @@ source_options = option_set(
     click.option("--env-file", "env_files", multiple=True, metavar="FILE", hidden=True),
     click.option("--profile", "profiles", multiple=True, hidden=True),
     click.option("--project-directory", default="", hidden=True),
-    click.option("--strict", is_flag=True, help="Warnings are errors."),
+    click.option("--strict", is_flag=True, help="Treat warnings as errors."),
 )
-"""Those of the group that commands without a cluster take after their names, too: see `Sources.of`."""
+"""Options of the group that commands without a cluster also accept after their name. See `Sources.of`."""
 
 
 @compose.command()
 @source_options
-@click.option("--stack", "as_stack", default="stack", help="Name to check the stack with.")
+@click.option("--stack", "as_stack", default="stack", help="Stack name to use for the check.")
 def check(as_stack: str, **options: Any) -> None:
-    """Check Compose files and whether a stack can be made of them; exit code 1 if not."""
+    """Validate Compose files and check that they can be deployed as a stack. Exits with 1 if not."""
     from compose.convert import convert_stack
 
     sources = Sources.of(options)

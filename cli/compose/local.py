@@ -1,9 +1,8 @@
-"""A Compose project as `pyswarm compose` runs it: on one node, by docker compose's rules; pure.
+"""Adapts a Compose project to run on one node by Docker Compose's rules, for `pyswarm compose`. Pure.
 
-`compose.convert` makes the specs of a stack. Here they become those of a project on one machine: every container
-on one node, ports published on that node alone, a container that ends stays ended unless `restart` says otherwise,
-and the labels that docker compose's containers carry.
-"""
+`compose.convert` produces the specs of a stack. This module turns them into those of a single-machine project: all
+containers run on one node, ports are published only on that node, an exited container is restarted only if `restart`
+asks for it, and containers get Docker Compose's labels."""
 
 from __future__ import annotations
 
@@ -35,14 +34,14 @@ ONEOFF_LABEL = "com.docker.compose.oneoff"
 FILES_LABEL = "com.docker.compose.project.config_files"
 DIRECTORY_LABEL = "com.docker.compose.project.working_dir"
 IMAGE_ID_LABEL = "com.docker.compose.image"
-"""docker compose's: the id of the image that a container was made of. A new image is a new container."""
+"""Docker Compose's label for the id of a container's image. A new image therefore recreates the container."""
 
 
 # ------------------------------------------------------------------------------------------- which services
 
 
 def closure(project: Project, names: Iterable[str]) -> frozenset[str]:
-    """The services and everything that they depend on. Raises NotFound for a name that the project has not."""
+    """Return the services and their transitive dependencies. Raises NotFound for a name that is not in the project."""
     found: set[str] = set()
     pending = sorted(names, reverse=True)
     while pending:
@@ -55,7 +54,7 @@ def closure(project: Project, names: Iterable[str]) -> frozenset[str]:
 
 
 def checked(project: Project, name: str) -> ComposeService:
-    """The service of that name. Raises NotFound."""
+    """Return the service with that name. Raises NotFound, or Invalid if its profiles are disabled."""
     service = project.services.get(name)
     if service is not None:
         return service
@@ -66,7 +65,7 @@ def checked(project: Project, name: str) -> ComposeService:
 
 
 def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
-    """The services, and those that are to restart with them (`depends_on.X.restart: true`)."""
+    """Return the services and those that restart with them (`depends_on.X.restart: true`)."""
     found = set(names)
     growing = True
     while growing:
@@ -82,7 +81,7 @@ def dependents(project: Project, names: Iterable[str]) -> frozenset[str]:
 
 
 def only(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
-    """The specs with these services alone (short names). What waits for a service that is left out does not."""
+    """Return the specs reduced to these services (short names). Dependencies on omitted services are dropped."""
     wanted = {f"{specs.stack}_{name}" for name in names}
     kept = [each for each in specs.services if each.name in wanted]
     services = tuple(
@@ -98,8 +97,8 @@ def only(specs: StackSpecs, names: Iterable[str]) -> StackSpecs:
 def localized(
     specs: StackSpecs, project: Project, node_id: str, images: Mapping[str, str] | None = None
 ) -> StackSpecs:
-    """The stack's specs by docker compose's rules, on the node `node_id`. `images` are ids by the images' names,
-    for those that the node has."""
+    """Adapt a stack's specs to Docker Compose's rules, placed on the node `node_id`. `images` maps the name of each
+    image on the node to its id."""
     services = tuple(_local(each, specs.stack, project, node_id, images or {}) for each in specs.services)
     return replace(specs, services=services)
 
@@ -147,13 +146,13 @@ def _labels(stack: str, service: str, one_off: bool) -> dict[str, str]:
 def _order(
     said: Literal["stop-first", "start-first"], ports: Sequence[PortConfig]
 ) -> Literal["stop-first", "start-first"]:
-    """Two containers cannot have the same port of the node."""
+    """Force stop-first if a fixed port is published, since two containers cannot bind the same host port."""
     return "stop-first" if any(port.published_port for port in ports) else said
 
 
 def _restart(service: ComposeService, spec: ServiceSpec) -> RestartPolicy:
-    """deploy.restart_policy, else `restart`, else docker's own default: never. A policy without a condition is that
-    default, too."""
+    """Return the restart policy: `deploy.restart_policy`, else `restart`, else Docker's default of never restarting. A
+    policy without a condition also means never."""
     if service.deploy is not None and service.deploy.restart_policy is not None:
         never = RestartPolicy(condition="none")
         return spec.task.restart if service.deploy.restart_policy.condition else never
@@ -162,7 +161,7 @@ def _restart(service: ComposeService, spec: ServiceSpec) -> RestartPolicy:
 
 
 def _mode(spec: ServiceSpec) -> ServiceMode:
-    """Replicated, as every service of docker compose is; jobs by the clock stay what they are."""
+    """Make the service replicated, as all Docker Compose services are. Scheduled jobs keep their mode."""
     if spec.cron is not None:
         return spec.mode
     counts = {
@@ -175,7 +174,7 @@ def _mode(spec: ServiceSpec) -> ServiceMode:
 
 
 def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
-    """With the numbers of containers that `--scale` gives. Raises NotFound."""
+    """Return the specs with the replica counts from `--scale`. Raises NotFound."""
     names = {each.name for each in specs.services}
     for name in counts:
         if f"{specs.stack}_{name}" not in names:
@@ -190,43 +189,43 @@ def scaled(specs: StackSpecs, counts: Mapping[str, int]) -> StackSpecs:
 
 
 def check_ports(specs: StackSpecs) -> None:
-    """Raise Invalid where several containers of a service would need the same port of the node."""
+    """Raise Invalid if several containers of a service would need the same host port."""
     for each in specs.services:
         count = each.mode.replicas if each.mode.kind == "replicated" else 1
         fixed = next((port for port in each.endpoint.ports if port.published_port), None)
         if count > 1 and fixed is not None:
             raise Invalid(
-                f"services.{each.name.removeprefix(f'{specs.stack}_')}: {count} containers cannot all have port "
-                f"{fixed.published_port}/{fixed.protocol} of the node: publish the container's port alone, and each "
-                "gets one of its own"
+                f"services.{each.name.removeprefix(f'{specs.stack}_')}: {count} containers cannot all bind "
+                f"host port {fixed.published_port}/{fixed.protocol}: publish only the container port, so "
+                "that each gets its own host port"
             )
 
 
 def parse_scales(entries: Sequence[str]) -> dict[str, int]:
-    """`web=3` as a mapping. Raises Invalid."""
+    """Parse entries such as `web=3` into a mapping. Raises Invalid."""
     found: dict[str, int] = {}
     for text in entries:
         name, separator, count = text.partition("=")
         if not separator or not name or not count.isdigit():
-            raise Invalid(f"invalid scale {text!r}: write SERVICE=NUMBER")
+            raise Invalid(f"invalid scale {text!r}: use SERVICE=NUMBER")
         found[name] = int(count)
     return found
 
 
 def with_replicas(spec: ServiceSpec, count: int) -> ServiceSpec:
-    """So many containers. Raises Invalid for a service that runs by the clock."""
+    """Return the spec with `count` replicas. Raises Invalid for a scheduled job."""
     if spec.mode.kind != "replicated":
-        raise Invalid(f"{spec.name}: a job that runs by the clock has no number of containers")
+        raise Invalid(f"{spec.name}: a scheduled job cannot be scaled")
     return replace(spec, mode=replace(spec.mode, replicas=count))
 
 
 def stopped(spec: ServiceSpec) -> ServiceSpec:
-    """The service with its containers ended, and kept to be looked at."""
+    """Return the spec marked as stopped: its containers exit but remain available for inspection."""
     return replace(spec, stopped=True)
 
 
 def started(spec: ServiceSpec) -> ServiceSpec:
-    """The service with its containers wanted."""
+    """Return the spec marked as not stopped, so that its containers run."""
     return replace(spec, stopped=False)
 
 
@@ -235,7 +234,7 @@ def started(spec: ServiceSpec) -> ServiceSpec:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OneOff:
-    """What `compose run` changes of a service."""
+    """The overrides that `compose run` applies to a service."""
 
     name: str
     """Full name of the new service."""
@@ -253,14 +252,14 @@ class OneOff:
     aliases: bool = False
     tty: bool = False
     stdin: bool = False
-    """Keep the process's input open for a client."""
+    """Keep the process's stdin open for a client."""
     attached: bool = False
-    """Start the process when a client is at its streams."""
+    """Start the process only once a client has attached."""
 
 
 def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
-    """A service that runs one container once, made after `spec`. Without `aliases` it answers to no name of the
-    service; without `service_ports` it publishes only what it is told to."""
+    """Derive from `spec` a service that runs one container once. It gets the service's network aliases only with
+    `aliases`, and the service's published ports only with `service_ports`."""
     container = spec.task.container
     service = container.labels.get(SERVICE_LABEL, spec.name.removeprefix(f"{stack}_"))
     labels = {**_labels(stack, service, True), **what.labels}

@@ -1,4 +1,5 @@
-"""`pyswarm compose logs`, and the log of `up`: each service's lines behind its name, in its colour."""
+"""`pyswarm compose logs` and the log output of `up`. Each line is prefixed with its container's name, in its service's
+color."""
 
 from __future__ import annotations
 
@@ -26,11 +27,11 @@ if TYPE_CHECKING:
 
 RESET = "\x1b[0m"
 QUIET = 0.4
-"""Seconds without a line after which a log that nobody writes to any more counts as read to its end."""
+"""Seconds without a new line after which the log of stopped containers counts as fully read."""
 
 
 class Printer:
-    """Writes lines of log as docker compose does: `web-1  | text`, the bars under each other."""
+    """Prints log lines as Docker Compose does: `web-1  | text`, with the bars aligned."""
 
     def __init__(
         self,
@@ -41,7 +42,8 @@ class Printer:
         timestamps: bool = False,
         apart: bool = False,
     ) -> None:
-        """`apart`: what containers write to standard error goes there, as in `up`; `logs` has all on its output."""
+        """With `apart`, the containers' stderr goes to standard error, as in `up`. `logs` prints everything to standard
+        output."""
         self._prefix, self._colours, self._timestamps, self._apart = prefix, colours, timestamps, apart
         self._names: dict[str, str] = {}
         self._colour: dict[str, str] = {}
@@ -74,14 +76,14 @@ class Printer:
 
 
 class Following:
-    """The log of some services while they run; a manager that goes is asked again."""
+    """Follows the logs of some services, and resumes if the manager becomes unavailable."""
 
     def __init__(self, client: Client, request: LogsRequest, write: Callable[[LogMessage], None]) -> None:
         self._client, self._request, self._write = client, request, write
         self._lines = 0
 
     async def follow(self) -> None:
-        """Write its lines until this is cancelled."""
+        """Write log lines until cancelled."""
         position = Position(self._request)
         while True:
             async for message in log_lines(
@@ -92,7 +94,7 @@ class Following:
             await asyncio.sleep(QUIET)
 
     async def drain(self, most: float = 3.0) -> None:
-        """Return when no more lines come."""
+        """Wait until no more lines arrive, for at most `most` seconds."""
         for _ in range(int(most / QUIET)):
             before = self._lines
             await asyncio.sleep(QUIET)
@@ -133,7 +135,7 @@ async def logs(
         tasks = tuple(each.task.id for each in containers(services, scope.tasks) if each.task.slot == index)
         if not tasks:
             raise NotFound(
-                f"no such container: {names[0] if names else scope.name} has none with index {index}"
+                f"no such container: {names[0] if names else scope.name} has no container with index {index}"
             )
     request = LogsRequest(
         services=() if tasks else tuple(each.id for each in services),

@@ -1,10 +1,9 @@
-"""Provider services: `provider: {type, options}`: a program outside brings them up and tells their settings.
+"""Provider services (`provider: {type, options}`), which an external program creates and reports the settings of.
 
-The protocol is docker compose's (docs/extension.md of docker/compose): `PROGRAM compose --project-name=P up
---option=value SERVICE` prints JSON objects, one a line: `{"type": "info|debug|error|setenv", "message": ...}`.
-What it sets reaches the services that depend on it as `SERVICE_NAME=value`. `PROGRAM compose metadata` may say
-which options a command knows; without that it gets all of them. Runs where the command runs.
-"""
+The protocol is Docker Compose's (docs/extension.md in docker/compose): `PROGRAM compose --project-name=P up
+--option=value SERVICE` prints one JSON object per line: `{"type": "info|debug|error|setenv", "message": ...}`.
+Variables that it sets reach dependent services as `SERVICE_NAME=value`. `PROGRAM compose metadata` may list the options
+that each command accepts; otherwise all are passed. The program runs on the same machine as the command."""
 
 from __future__ import annotations
 
@@ -35,16 +34,16 @@ PLUGIN_DIRECTORIES = (
     "/usr/libexec/docker/cli-plugins",
 )
 LONGEST_LINE = 1 << 20
-"""Bytes of one message."""
+"""Maximum size of one message, in bytes."""
 
 
 class ProviderFailed(PyswarmError):
-    """A provider's program said that it failed, or ended with a code other than 0."""
+    """A provider program reported an error or exited with a non-zero code."""
 
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
-    """Which parameters a command knows: None when the program does not say."""
+    """The parameters that a provider command accepts; None if the program does not list them."""
 
     parameters: frozenset[str] | None = None
     required: tuple[str, ...] = ()
@@ -52,12 +51,12 @@ class Metadata:
 
 @dataclass(slots=True)
 class Provided:
-    """What the providers set: by the provider's service, names with values."""
+    """The variables that providers set, by provider service."""
 
     variables: dict[str, dict[str, str]] = field(default_factory=dict[str, dict[str, str]])
 
     def environment(self, project: Project, service: str) -> list[str]:
-        """What a service that depends on providers gets, as `NAME=value`."""
+        """Return the `NAME=value` entries that a service receives from the providers it depends on."""
         found: list[str] = []
         for name in project.services[service].depends_on:
             prefix = name.upper().replace("-", "_") + "_"
@@ -66,7 +65,7 @@ class Provided:
 
 
 def providers(project: Project, names: Sequence[str] | None = None) -> list[str]:
-    """The provider services (among `names`), each after those that it depends on."""
+    """Return the provider services among `names` and their dependencies, in dependency order."""
     found: dict[str, None] = {}
 
     def visit(name: str) -> None:
@@ -84,7 +83,7 @@ def providers(project: Project, names: Sequence[str] | None = None) -> list[str]
 
 
 def program(kind: str) -> str:
-    """The provider's program: docker's plugin `docker-TYPE`, else TYPE in PATH. Raises NotFound."""
+    """Find the provider's program: the Docker plugin `docker-TYPE`, else TYPE in PATH. Raises NotFound."""
     if not kind or "/" in kind:
         raise Invalid(f"provider type {kind!r} is not the name of a program")
     for place in PLUGIN_DIRECTORIES:
@@ -133,19 +132,19 @@ async def _call(project: Project, name: str, provider: Provider, command: str) -
     found: dict[str, str] = {}
     try:
         while line := await process.stdout.readline():
-            _hear(name, provider.type, line, found)
+            _handle_message(name, provider.type, line, found)
         code = await process.wait()
     finally:
         if process.returncode is None:
             process.terminate()
             await process.wait()
     if code:
-        raise ProviderFailed(f"service {name}: provider {provider.type} ended with exit code {code}")
+        raise ProviderFailed(f"service {name}: provider {provider.type} exited with code {code}")
     return found
 
 
 def arguments(project: str, service: str, provider: Provider, command: str, metadata: Metadata) -> list[str]:
-    """The command line after the program's name."""
+    """Return the arguments to pass to the provider program."""
     options = [
         f"--{key}={value}"
         for key, values in provider.options.items()
@@ -155,8 +154,8 @@ def arguments(project: str, service: str, provider: Provider, command: str, meta
     return ["compose", f"--project-name={project}", command, *options, service]
 
 
-def _hear(name: str, kind: str, line: bytes, found: dict[str, str]) -> None:
-    """Take one message. Raises ProviderFailed."""
+def _handle_message(name: str, kind: str, line: bytes, found: dict[str, str]) -> None:
+    """Handle one message from a provider. Raises ProviderFailed."""
     if not line.strip():
         return
     try:
@@ -164,7 +163,7 @@ def _hear(name: str, kind: str, line: bytes, found: dict[str, str]) -> None:
         what, text = str(message["type"]), str(message.get("message", ""))
     except (ValueError, KeyError, TypeError, AttributeError):
         raise ProviderFailed(
-            f"service {name}: provider {kind} printed what is no message: {line[:200].decode(errors='replace')!r}"
+            f"service {name}: provider {kind} printed an invalid message: {line[:200].decode(errors='replace')!r}"
         ) from None
     if what == "error":
         raise ProviderFailed(f"service {name}: provider {kind}: {text}")
@@ -180,7 +179,7 @@ def _hear(name: str, kind: str, line: bytes, found: dict[str, str]) -> None:
 
 
 async def _metadata(path: str, project: Project) -> bytes:
-    """What the program says of itself; nothing when it does not know the question."""
+    """Return the output of the program's `metadata` command, or nothing if it does not support it."""
     process = await asyncio.create_subprocess_exec(
         path,
         "compose",
@@ -195,7 +194,7 @@ async def _metadata(path: str, project: Project) -> bytes:
 
 
 def parsed_metadata(text: bytes, command: str) -> Metadata:
-    """The part about one command; everything is allowed where there is none."""
+    """Parse the metadata for one command. Without metadata, all options are allowed."""
     try:
         whole: Any = json.loads(text)
     except ValueError:
@@ -217,7 +216,7 @@ def parsed_metadata(text: bytes, command: str) -> Metadata:
 
 
 def given(specs: StackSpecs, project: Project, provided: Provided) -> StackSpecs:
-    """The specs with what the providers set in the environment of those that depend on them."""
+    """Return the specs with the providers' variables added to the environment of dependent services."""
     services: list[Any] = []
     for spec in specs.services:
         more = provided.environment(project, spec.name.removeprefix(f"{specs.stack}_"))

@@ -1,4 +1,4 @@
-"""`pyswarm compose ps|ls|top|port|events|volumes|wait|version`: looking at projects."""
+"""`pyswarm compose ps|ls|top|port|events|volumes|wait|version`: commands that report on projects."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _STATUSES = ("paused", "restarting", "removing", "running", "dead", "created", "
 
 
 def ports(published: Sequence[PortConfig]) -> str:
-    """`0.0.0.0:53->53/udp, 0.0.0.0:8080->80/tcp`."""
+    """Format published ports: `0.0.0.0:53->53/udp, 0.0.0.0:8080->80/tcp`."""
     return ", ".join(
         f"{p.host_ip or '0.0.0.0'}:{p.published_port}->{p.target_port}/{p.protocol}"
         for p in sorted(published, key=lambda p: (p.target_port, p.protocol, p.published_port))
@@ -47,7 +47,7 @@ def ports(published: Sequence[PortConfig]) -> str:
 
 
 def container_row(each: Container, now: float, full: bool) -> Struct:
-    """A row of `compose ps`."""
+    """Build a row of `compose ps`."""
     spec, status = each.task.spec.container, each.task.status
     command = shlex.join([*(spec.command or ()), *(spec.args or ())])
     again = each.restarts
@@ -109,11 +109,11 @@ async def ps(
     for text in filters:
         key, separator, value = text.partition("=")
         if key != "status" or not separator:
-            raise Invalid(f"invalid filter {text!r}: write status=STATUS")
+            raise Invalid(f"invalid filter {text!r}: use status=STATUS")
         wanted.append(value)
     for value in wanted:
         if value not in _STATUSES:
-            raise Invalid(f"invalid status {value!r}: one of {', '.join(_STATUSES)}")
+            raise Invalid(f"invalid status {value!r}: use one of {', '.join(_STATUSES)}")
     services = scope.chosen(names, one_offs=True)
     if not orphans:
         gone = {each.id for each in scope.orphans()}
@@ -133,7 +133,7 @@ async def ps(
 
 
 def summary(states: Sequence[str]) -> str:
-    """`exited(1), running(2)`."""
+    """Count containers by state: `exited(1), running(2)`."""
     return ", ".join(f"{state}({states.count(state)})" for state in sorted(set(states)))
 
 
@@ -151,7 +151,7 @@ async def list_projects(
     for text in filters:
         key, _, value = text.partition("=")
         if key != "name":
-            raise Invalid(f"invalid filter {text!r}: write name=NAME")
+            raise Invalid(f"invalid filter {text!r}: use name=NAME")
         parts.append(value)
     services = await client.services([("label", PROJECT_LABEL)])
     tasks = await client.tasks([("label", PROJECT_LABEL)])
@@ -201,7 +201,7 @@ async def port(scope: Scope, index: int, protocol: str, name: str, private: int)
 
 
 def moment(before: Task | None, now: Task) -> str:
-    """docker's word for a change of a container; "" for none."""
+    """Return Docker's event action for a change of a container, or "" if there is none."""
     was = container_state.state(before) if before is not None else ""
     state = container_state.state(now)
     if state == was:
@@ -223,7 +223,9 @@ def moment(before: Task | None, now: Task) -> str:
 
 @click.command(cls=ComposeCommand)
 @click.option("--json", "as_json", is_flag=True, help="Output events as a stream of json objects.")
-@click.option("--since", default="", help="Show all events created since timestamp (those still kept).")
+@click.option(
+    "--since", default="", help="Show events since this timestamp, as far back as they are retained."
+)
 @click.option("--until", default="", help="Stream events until this timestamp.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
@@ -304,7 +306,7 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
 @click.argument("names", nargs=-1, required=True, metavar="SERVICE...")
 @in_project()
 async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
-    """Block until containers of services stop; the exit code is that of the last one."""
+    """Block until the services' containers stop, and exit with the code of the last one."""
     services = scope.chosen(names)
     told: dict[str, int] = {}
     while True:

@@ -1,8 +1,7 @@
-"""`pyswarm compose exec`, `attach` and `run`: a command in a container that runs, or in one made for it.
+"""`pyswarm compose exec`, `attach` and `run`: run a command in an existing container or in a one-off container.
 
-A one-off is a service with one task, whose process is the command. In the foreground the node holds the process back
-until this client is at its streams, so that it sees all output and the process all input.
-"""
+A one-off is a service with one task, whose process is the command. In the foreground, the node delays the process until
+this client has attached, so that no output or input is lost."""
 
 from __future__ import annotations
 
@@ -42,14 +41,14 @@ if TYPE_CHECKING:
     from compose.project import Project
 
 REPORTED = 10.0
-"""Seconds that a node may take to say how a container ended."""
+"""Seconds to wait for a node to report how a container exited."""
 
 
 # ------------------------------------------------------------------------------------------- exec
 
 
 def terminals() -> bool:
-    """Whether this process's input and output are a terminal."""
+    """Return whether both standard input and standard output are terminals."""
     with contextlib.suppress(OSError):
         return os.isatty(0) and os.isatty(1)
     return False
@@ -87,7 +86,7 @@ async def exec_command(
 
     tty = not no_tty and not detach and terminals()
     if want_tty and not tty and not no_tty and not detach:
-        raise Invalid("the input device is not a TTY: leave out -t")
+        raise Invalid("the input device is not a TTY: omit -t")
     start = ExecStart(
         task=scope.running(name, index).id,
         argv=argv,
@@ -128,7 +127,7 @@ async def exec_command(
     default="policy",
     help="Pull image before running.",
 )
-@click.option("-q", "--quiet", is_flag=True, help="Don't print what is started.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
 @click.option("--quiet-build", is_flag=True, help="Suppress progress output from the build process.")
 @click.option("--quiet-pull", is_flag=True, help="Pull without printing progress information.")
 @click.option(
@@ -177,7 +176,7 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
 
 
 def has_input() -> bool:
-    """Whether there is a standard input at all."""
+    """Return whether standard input is open."""
     try:
         os.fstat(0)
     except OSError:
@@ -186,7 +185,7 @@ def has_input() -> bool:
 
 
 async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[str, Any]) -> ServiceSpec:
-    """The service's own spec on the project's node, its image there."""
+    """Make sure that the service's image is on the project's node, and return the service's spec for that node."""
     mine = local.only(specs, [service])
     images = await prepare(
         scope,
@@ -203,7 +202,7 @@ async def _base(scope: Scope, specs: StackSpecs, service: str, options: Mapping[
 
 
 async def _resources(scope: Scope, specs: StackSpecs) -> None:
-    """The networks, volumes, secrets and configs of the project, and no service."""
+    """Deploy the project's networks, volumes, secrets and configs, without any service."""
     await scope.client.deploy(request(replace(specs, services=())))
 
 
@@ -216,7 +215,7 @@ def _wanted(
     tty: bool,
     stdin: bool,
 ) -> local.OneOff:
-    """The options as what changes of the service's spec."""
+    """Convert the options of `run` to overrides of the service's spec."""
     import shlex
 
     from pyswarm.clock import RandomIds
@@ -249,17 +248,17 @@ def _wanted(
 
 
 def mount(text: str, project: Project) -> Mount:
-    """`-v SOURCE:TARGET[:ro]`: a path here, or a volume, by its key in the project or its own name; `-v TARGET` is a
-    volume without a name. Raises Invalid."""
+    """Parse `-v SOURCE:TARGET[:ro]`, where SOURCE is a local path or a volume (its key in the project, or its name).
+    `-v TARGET` is an anonymous volume. Raises Invalid."""
     parts = text.split(":")
     if len(parts) > 3 or not parts[-1 if len(parts) == 1 else 1].startswith("/"):
-        raise Invalid(f"invalid volume {text!r}: write SOURCE:/TARGET[:ro]")
+        raise Invalid(f"invalid volume {text!r}: use SOURCE:/TARGET[:ro]")
     if len(parts) == 1:
         return Mount(type="volume", target=parts[0])
     options = set(parts[2].split(",")) if len(parts) == 3 else set[str]()
     unknown = sorted(options - {"ro", "rw", "z", "Z", "nocopy"})
     if unknown:
-        raise Invalid(f"invalid volume {text!r}: option {unknown[0]!r} is not known here: ro, rw or nocopy")
+        raise Invalid(f"invalid volume {text!r}: unknown option {unknown[0]!r}: use ro, rw or nocopy")
     source, target, read_only = parts[0], parts[1], "ro" in options
     if source.startswith(("/", ".", "~")):
         path = os.path.normpath(Path.cwd() / Path(source).expanduser())
@@ -273,12 +272,12 @@ def mount(text: str, project: Project) -> Mount:
 
 async def _create(scope: Scope, spec: ServiceSpec) -> Service:
     made = await scope.client.create(spec, resolve_image="never")
-    assert isinstance(made, Service), "the manager answers with what it made"
+    assert isinstance(made, Service), "the manager returns the service that it created"
     return made
 
 
 async def _task_of(scope: Scope, made: Service) -> Task | None:
-    """The one-off's task, once there is one. Raises NotStarted for what cannot start."""
+    """Return the one-off's task, or None if it has none yet. Raises NotStarted if it cannot start."""
     await scope.refresh()
     if made.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
         raise NotStarted("\n".join(problems))
@@ -294,7 +293,7 @@ async def _task_of(scope: Scope, made: Service) -> Task | None:
 
 
 class _Foreground:
-    """A one-off with this process's streams at it."""
+    """A one-off container attached to this process's streams."""
 
     def __init__(self, scope: Scope, made: Service, tty: bool, stdin: bool) -> None:
         self._scope = scope
@@ -306,8 +305,8 @@ class _Foreground:
         self._sending = Background()
 
     async def run(self, *, remove: bool) -> int:
-        """The command's exit code. The container goes with `remove`, and when it never came to life. The first
-        SIGINT or SIGTERM is passed on to the command, the second one kills it."""
+        """Run the command and return its exit code. The container is removed if `remove` is set or the run did not
+        complete. The first SIGINT or SIGTERM is forwarded to the command; the second kills it."""
         ended = False
         try:
             async with run_concurrently(self._work()) as (work,):
@@ -315,10 +314,10 @@ class _Foreground:
                     code = await work
             ended = True
             return code
-        except _LeftToItselfError:
+        except _DetachedError:
             remove = False
             ended = True
-            note(f"container {self._made.spec.name} goes on without you")
+            note(f"detached from container {self._made.spec.name}, which keeps running")
             return 0
         except asyncio.CancelledError:
             if not self._interrupts:
@@ -352,7 +351,7 @@ class _Foreground:
             return (streams if streams.done() else failure).result()
 
     async def _failed(self) -> int:
-        """Raise NotStarted when the container cannot be made; else wait for ever."""
+        """Raise NotStarted if the container cannot be created; otherwise wait forever."""
         while True:
             task = await _task_of(self._scope, self._made)
             if task is not None and task.status.state >= TaskState.RUNNING:
@@ -374,14 +373,14 @@ class _Foreground:
             return await attach(self._scope.client, start, keys)
         except Conflict:
             if keys.complete:
-                raise _LeftToItselfError from None
+                raise _DetachedError from None
             raise
         except NotFound as error:
             return await self._end(error)
 
     async def _end(self, error: NotFound) -> int:
-        """What came of a container that was gone before anybody was attached: its exit code, or the reason why it could
-        not start. Where that is not heard of soon, the `error` stands."""
+        """Return the exit code of a container that exited before the client could attach, or raise the reason it could
+        not start. Raises `error` if the node does not report either soon."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REPORTED):
                 while (task := await _task_of(self._scope, self._made)) is not None:
@@ -391,8 +390,8 @@ class _Foreground:
         raise error
 
 
-class _LeftToItselfError(Exception):
-    """The detach keys were typed."""
+class _DetachedError(Exception):
+    """The user typed the detach keys."""
 
 
 # ------------------------------------------------------------------------------------------- attach

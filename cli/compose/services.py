@@ -1,4 +1,4 @@
-"""What `pyswarm compose` does to a project's services: bring them up, begin, restart, halt and discard them."""
+"""The operations of `pyswarm compose` on a project's services: bring up, start, restart, stop and remove."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpOptions:
-    """How services are brought up: the flags of `up` that others have, too."""
+    """Options for bringing services up: the flags of `up` that other commands share."""
 
     names: Sequence[str] = ()
-    """The services that were asked for by name."""
+    """The services named on the command line."""
     providers: Sequence[str] = ()
     """Services whose providers are run."""
     build: bool = False
@@ -58,17 +58,17 @@ class UpOptions:
 
     @classmethod
     def among(cls, **flags: Any) -> UpOptions:
-        """Those among all flags of a command."""
+        """Pick these options out of all flags of a command."""
         return cls(**{each.name: flags[each.name] for each in fields(cls) if each.name in flags})
 
     def forces(self, service: str, stack: str) -> bool:
-        """Whether a service is to have new containers whatever has changed."""
+        """Return whether a service's containers must be recreated even if nothing changed."""
         asked = not self.names or service.removeprefix(f"{stack}_") in self.names
         return self.force_recreate if asked else self.always_recreate_deps
 
 
 async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str]:
-    """Build, pull, run providers, deploy, and begin what has ended anew; ids of the services."""
+    """Build and pull images, run providers, deploy, and restart exited containers. Returns the ids of the services."""
     images = await prepare(
         scope,
         specs,
@@ -109,19 +109,19 @@ async def bring(scope: Scope, specs: StackSpecs, options: UpOptions) -> list[str
     await scope.refresh()
     mine = [each for each in scope.services if each.spec.name in wanted]
     if not options.no_start:
-        await _anew(scope, mine, former, options)
+        await _recreate(scope, mine, former, options)
     return [each.id for each in mine]
 
 
 def _renewed(options: UpOptions) -> anonymous_volumes.Renewed:
-    """What `up` was told of volumes without a name."""
+    """Return when `up` should replace anonymous volumes, according to its flags."""
     if not options.renew_anon_volumes:
         return "never"
     return "always" if options.force_recreate else "changed"
 
 
 def request(specs: StackSpecs) -> DeployRequest:
-    """To have all that the specs name; with --dry-run, to be told of it."""
+    """Build the deploy request for the specs, honoring --dry-run."""
     from compose.deployment import request_of
 
     return replace(request_of(specs, resolve_image="never"), dry_run=settings().dry_run)
@@ -136,7 +136,7 @@ def _report(action: DeployAction) -> None:
 
 
 def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced: bool) -> None:
-    """A line for each container of a service: what becomes of it."""
+    """Print one line per container of a service, showing what will happen to it."""
     former = next((each for each in scope.services if each.spec.name == spec.name), None)
     had = {each.name: each for each in of_service(former, scope.tasks)} if former is not None else {}
     same = former is not None and not forced and (not changed or former.spec.task == spec.task)
@@ -152,13 +152,13 @@ def _report_containers(scope: Scope, spec: ServiceSpec, *, changed: bool, forced
 
 
 def _unstarted(scope: Scope, spec: ServiceSpec) -> ServiceSpec:
-    """As it is in the cluster where it runs there, else stopped: what `create` makes."""
+    """Return the spec as `create` deploys it: unchanged if the service is already running, and stopped otherwise."""
     running = next((each for each in scope.services if each.spec.name == spec.name), None)
     return spec if running is not None and wants(running) else local.stopped(spec)
 
 
 def _without_changes(scope: Scope, specs: StackSpecs) -> StackSpecs:
-    """Services that exist keep the tasks that they have; only their number, and whether they run, is as asked."""
+    """Keep the current spec of each existing service, except for its replica count and whether it is stopped."""
     existing = {each.spec.name: each.spec for each in scope.services}
     services = tuple(
         replace(existing[each.name], mode=each.mode, stopped=each.stopped) if each.name in existing else each
@@ -174,7 +174,7 @@ async def _orphans(scope: Scope, remove: bool) -> None:
         return
     if not remove:
         names = ", ".join(sorted(each.spec.name for each in found))
-        note(f"found orphan services ({names}) for this project: --remove-orphans removes them")
+        note(f"found orphan services ({names}) for this project: use --remove-orphans to remove them")
         return
     for each in found:
         if not settings().dry_run:
@@ -182,11 +182,11 @@ async def _orphans(scope: Scope, remove: bool) -> None:
         say("Service", short_name(each), "Removed")
 
 
-async def _anew(
+async def _recreate(
     scope: Scope, services: Sequence[Service], former: Collection[str], options: UpOptions
 ) -> None:
-    """New containers for services whose own have ended, or that are to be recreated. `former` are the tasks from
-    before the deploy: a service that keeps none of them has new containers already."""
+    """Recreate the containers of services that have exited or must be recreated. `former` holds the task ids from
+    before the deploy; a service that kept none of them already has new containers."""
     for each in services:
         kept = [t for t in scope.tasks if t.service_id == each.id and t.id in former and up_to_date(each, t)]
         if not kept:
@@ -197,7 +197,7 @@ async def _anew(
 
 
 def needed_by(scope: Scope, services: Sequence[Service]) -> list[Service]:
-    """The services and those of the project that they depend on, these first."""
+    """Return the services and their dependencies within the project, dependencies first."""
     left = {each.spec.name: each for each in (*scope.services, *services)}
     found: list[Service] = []
 
@@ -213,7 +213,7 @@ def needed_by(scope: Scope, services: Sequence[Service]) -> list[Service]:
 
 
 async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:
-    """Give stopped services their containers back, and begin those anew whose containers have ended; ids."""
+    """Start stopped services, and recreate the containers of services that have exited. Returns the service ids."""
     ids: list[str] = []
     for each in services:
         again = each.spec.stopped or ended(each, scope.tasks)
@@ -226,7 +226,7 @@ async def begin(scope: Scope, services: Sequence[Service]) -> list[str]:
 
 
 async def restarted(scope: Scope, service: Service, grace: float | None = None) -> None:
-    """Restart a service's containers: those that run keep what was written into them. Returns when all run."""
+    """Restart a service's containers and wait until all are running. Running containers keep their writable layer."""
     mine = of_service(service, scope.tasks)
     again = [each for each in mine if each.runs]
     if service.spec.stopped or len(again) < max(1, len(mine)):
@@ -243,7 +243,7 @@ async def restarted(scope: Scope, service: Service, grace: float | None = None) 
 
 
 async def halt(scope: Scope, services: Sequence[Service], grace: float | None) -> None:
-    """Stop services, in reverse order of what they depend on; they remember how many containers they had."""
+    """Stop services in reverse dependency order. They keep their replica counts."""
     ids: list[str] = []
     for each in reversed(needed_by(scope, services)):
         if each not in services or each.spec.mode.kind != "replicated":

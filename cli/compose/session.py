@@ -1,4 +1,4 @@
-"""What every `pyswarm compose` command starts from: the options before the command, the project, its objects."""
+"""State shared by all `pyswarm compose` commands: the global options, the project, and its objects in the cluster."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _set_dry_run(ctx: click.Context, param: click.Parameter, value: bool) -> Non
 
 
 class ComposeCommand(GoCommand):
-    """A command that also takes --dry-run after its name, as docker compose's do."""
+    """A command that also accepts --dry-run after its name, as Docker Compose's commands do."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -44,13 +44,13 @@ class ComposeCommand(GoCommand):
                 is_flag=True,
                 expose_value=False,
                 callback=_set_dry_run,
-                help="Show what would be done, do nothing.",
+                help="Show what would be done without doing it.",
             )
         )
 
 
 def coloured() -> bool:
-    """Whether output has colours: --ansi, or a terminal that nobody asked to be plain."""
+    """Return whether to use colors: as --ansi specifies, or else on a terminal without NO_COLOR."""
     said = settings().ansi
     if said != "auto":
         return said == "always"
@@ -58,7 +58,7 @@ def coloured() -> bool:
 
 
 def say(kind: str, name: str, what: str) -> None:
-    """One step, as docker compose reports it: ` Container shop-web-1  Started`."""
+    """Report one progress step as Docker Compose does: ` Container shop-web-1  Started`."""
     form = settings().progress
     if form == "quiet":
         return
@@ -71,13 +71,13 @@ def say(kind: str, name: str, what: str) -> None:
 
 @dataclass(slots=True)
 class Scope:
-    """The project that a command is about."""
+    """The project that a command operates on."""
 
     client: Client
     app: App
     name: str
     project: Project | None = None
-    """None when it is known by its name alone."""
+    """None if only the project's name is known, without a Compose file."""
     services: tuple[Service, ...] = ()
     tasks: tuple[Task, ...] = ()
     _node: str = field(default="", repr=False)
@@ -89,11 +89,11 @@ class Scope:
         return [("label", f"{STACK_LABEL}={self.name}")]
 
     async def news(self) -> None:
-        """Return when something of the project may have changed."""
+        """Wait until something in the project may have changed."""
         await self.client.news(*self.label)
 
     async def refresh(self) -> None:
-        """Read what the cluster has of it."""
+        """Reload the project's services and tasks from the cluster."""
         import asyncio
 
         self.services, self.tasks = await asyncio.gather(
@@ -101,7 +101,7 @@ class Scope:
         )
 
     async def node(self) -> str:
-        """Id of the node that everything runs on: the one of the manager that answers."""
+        """Return the id of the node that runs the project, which is the connected manager's node."""
         if not self._node:
             self._node = (await self.client.info()).node_id
         return self._node
@@ -109,19 +109,19 @@ class Scope:
     async def amend(
         self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
     ) -> None:
-        """Write a change of a service's spec; not where nothing changes, unless it is `force`d."""
+        """Update a service's spec. Does nothing if the spec is unchanged, unless `force` is set."""
         if force or change(service.spec) != service.spec:
             await self.client.amend(service, change, force=force)
 
     def loaded(self) -> Project:
-        """The project's files. Raises Invalid when there are none."""
+        """Return the loaded project. Raises Invalid if there is no Compose file."""
         if self.project is None:
-            raise Invalid(f"project {self.name}: this needs its Compose file: name it with -f")
+            raise Invalid(f"project {self.name}: this command needs the Compose file: specify it with -f")
         return self.project
 
     def chosen(self, names: Sequence[str], *, one_offs: bool = False) -> list[Service]:
-        """The project's services of these names in the cluster, or all. Raises NotFound for one that neither the
-        cluster nor the file has."""
+        """Return the project's deployed services with these names, or all of them. Raises NotFound for a name that is
+        in neither the cluster nor the file."""
         from cli.compose.state import is_one_off, short_name
 
         known = {short_name(each) for each in self.services}
@@ -136,7 +136,7 @@ class Scope:
         ]
 
     def running(self, name: str, index: int) -> Task:
-        """The running task of a service, its `index`-th (0: the first). Raises NotFound."""
+        """Return a service's running task in slot `index` (0 for the first one running). Raises NotFound."""
         from cli.compose.state import containers
         from pyswarm.status import container_state
 
@@ -148,7 +148,7 @@ class Scope:
         raise NotFound(what + (f" container #{index}" if index else ""))
 
     def orphans(self) -> list[Service]:
-        """Services of the project that its files do not have (any more)."""
+        """Return the project's deployed services that are not in its Compose files, including one-offs."""
         from cli.compose.state import is_one_off, short_name
 
         if self.project is None:
@@ -158,18 +158,18 @@ class Scope:
 
 
 def load_project(*, needed: bool = True) -> tuple[str, Project | None]:
-    """The name and the project that the options say. With `needed` false, a name alone will do where there is no
-    file."""
+    """Return the name and the project that the options select. Unless `needed` is set, a name is enough if there is no
+    Compose file."""
 
     said = settings().sources
-    if not needed and not said.files and (name := _named_alone(said)):
+    if not needed and not said.files and (name := _name_without_file(said)):
         return name, None
     project = said.project(use=_converted if needed else None)
     return project.name, project
 
 
-def _named_alone(said: Sources) -> str:
-    """The project's name where there is no file to have it from: as told, or as the variables around it say."""
+def _name_without_file(said: Sources) -> str:
+    """Return the project's name from the options or the environment if there is no Compose file, and "" otherwise."""
     from pathlib import Path
 
     from compose.errors import ComposeErrors
@@ -192,7 +192,7 @@ def _converted(project: Project) -> StackSpecs:
 
 
 def specs_of(project: Project) -> StackSpecs:
-    """The project's specs as a stack's, images with their tags, and warnings shown. Raises Invalid."""
+    """Convert the project to stack specs with tagged images, and print the warnings. Raises Invalid."""
     from compose.deployment import with_tag
 
     with explained():
@@ -203,7 +203,7 @@ def specs_of(project: Project) -> StackSpecs:
 
 
 _FOR_CLUSTERS = ("develop", "attach", "provider")
-"""Attributes that a stack cannot use, and a project on one machine does."""
+"""Attributes that have no effect in a stack but do apply to a single-machine project."""
 
 
 def _matters(path: str) -> bool:
@@ -213,8 +213,8 @@ def _matters(path: str) -> bool:
 def in_project(
     *, needed: bool = False
 ) -> Callable[[Callable[Concatenate[Scope, P], Awaitable[int | None]]], Callable[P, None]]:
-    """Turn a coroutine of (scope, options...) into a click callback; what it returns is the exit code. The scope
-    holds what the cluster has of the project at the start. `needed`: not without its files."""
+    """Turn a coroutine of (scope, options...) into a click callback whose return value is the exit code. The scope
+    starts with the project's current objects in the cluster. With `needed`, the Compose files are required."""
 
     def wrap(command: Callable[Concatenate[Scope, P], Awaitable[int | None]]) -> Callable[P, None]:
         @functools.wraps(command)
@@ -237,10 +237,10 @@ def in_project(
 
 
 def refuse(flag: str, why: str) -> None:
-    """Raise Invalid for a flag of docker compose that pyswarm has not."""
+    """Raise Invalid for a Docker Compose flag that pyswarm does not support."""
     raise Invalid(f"{flag} is not supported: {why}")
 
 
 def note(text: str) -> None:
-    """Say that something is done differently."""
+    """Print a warning."""
     warn(f"warning: {text}")

@@ -1,7 +1,6 @@
-"""A project's containers as docker compose sees them: one per slot, its name, and how far it is; pure.
+"""A project's containers as Docker Compose sees them: one per slot, with a name and a stage. Pure.
 
-A slot's container is its newest task: the ones before it were replaced.
-"""
+A slot's container is its newest task; earlier tasks have been replaced."""
 
 from __future__ import annotations
 
@@ -17,7 +16,7 @@ from pyswarm.status.restarts import followed
 from pyswarm.status.tasks import by_slot, last_made
 
 Stage = Literal["waiting", "started", "healthy", "exited", "failed"]
-"""`failed` never had a process: its image is missing, a mount cannot be made, ..."""
+"""`failed` means that the container never had a process, for example because of a missing image or a failed mount."""
 _DONE = (TaskState.COMPLETE, TaskState.FAILED, TaskState.SHUTDOWN, TaskState.REMOVE)
 
 
@@ -31,33 +30,33 @@ class Container:
     """Short name: `web`."""
     task: Task
     owner: Service | None = None
-    """The service that it is a container of, where that was asked for."""
+    """The service that the container belongs to, if the caller supplied it."""
 
     @property
     def short(self) -> str:
-        """What stands before its lines of log: `web-1`."""
+        """Return the prefix of its log lines: `web-1`."""
         return self.name.removeprefix(f"{self.task.service_labels.get(STACK_LABEL, '')}-")
 
     @property
     def runs(self) -> bool:
-        """Whether it has a process, healthy or not."""
+        """Return whether it has a running process, healthy or not."""
         return stage(self.task) in ("started", "healthy")
 
     @property
     def over(self) -> bool:
-        """Whether it has ended for good."""
+        """Return whether it has exited and will not be restarted."""
         return terminal(self.task.status.state) and not self.restarts
 
     @property
     def restarts(self) -> bool:
-        """Whether another container follows this one, which has ended."""
+        """Return whether it has exited and a new container will replace it."""
         if self.owner is None or self.task.desired_state > TaskState.RUNNING:
             return False
         return followed(self.task, self.owner)
 
 
 def short_name(service: Service) -> str:
-    """The name of a service in its file."""
+    """Return the service's name in its Compose file."""
     return _short(service.spec)
 
 
@@ -67,7 +66,7 @@ def _short(spec: ServiceSpec) -> str:
 
 
 def container_name(spec: ServiceSpec, slot: int) -> str:
-    """`shop-web-1`."""
+    """Return a container's name, such as `shop-web-1`."""
     return f"{spec.labels.get(STACK_LABEL, '')}-{_short(spec)}-{slot}"
 
 
@@ -76,7 +75,7 @@ def is_one_off(service: Service) -> bool:
 
 
 def containers(services: Sequence[Service], tasks: Iterable[Task]) -> list[Container]:
-    """The containers of the services, in natural order of their names."""
+    """Return the services' containers, in natural sort order of their names."""
     by_id = {service.id: service for service in services}
     newest = map(last_made, by_slot(task for task in tasks if task.service_id in by_id))
     found = [container_of(by_id[task.service_id], task) for task in newest if task is not None]
@@ -89,7 +88,7 @@ def container_of(service: Service, task: Task) -> Container:
 
 
 def stage(task: Task) -> Stage:
-    """How far a container is."""
+    """Return the lifecycle stage that a container has reached."""
     status = task.status
     if terminal(status.state):
         began = status.started_at or status.container_id or status.exit_code is not None
@@ -102,35 +101,35 @@ def stage(task: Task) -> Stage:
 
 
 def exit_code(task: Task) -> int:
-    """What the container ended with; 1 for one that failed without a code."""
+    """Return the container's exit code, or 1 if it failed without one."""
     if task.status.exit_code is not None:
         return task.status.exit_code
     return 0 if task.status.state in (TaskState.COMPLETE, TaskState.SHUTDOWN, TaskState.REMOVE) else 1
 
 
 def wants(service: Service) -> int:
-    """How many containers the service is to have."""
+    """Return the number of containers that the service should be running."""
     return 0 if service.spec.stopped else slots(service)
 
 
 def slots(service: Service) -> int:
-    """How many containers the service has when it is not stopped."""
+    """Return the number of containers that the service has when it is not stopped."""
     return service.spec.mode.replicas if service.spec.mode.kind == "replicated" else 0
 
 
 def of_service(service: Service, tasks: Sequence[Task]) -> list[Container]:
-    """The containers of one service that belong to its slots of now."""
+    """Return the service's containers in its current slots."""
     return [each for each in containers([service], tasks) if each.task.slot <= max(slots(service), 1)]
 
 
 def ended(service: Service, tasks: Sequence[Task]) -> bool:
-    """Whether a service that should have containers has one that ended for good: `up` and `start` begin it
-    anew."""
+    """Return whether a service that should be running has a container that exited and will not restart. `up` and
+    `start` recreate such a service."""
     return wants(service) > 0 and any(each.over for each in of_service(service, tasks))
 
 
 def colour(index: int) -> str:
-    """The escape sequence of the index-th service's colour, in docker compose's order: cyan, yellow, green,
-    magenta, blue, then the bright ones."""
+    """Return the ANSI color sequence for the service at `index`, in Docker Compose's order: cyan, yellow, green,
+    magenta, blue, then their bright variants."""
     codes = (36, 33, 32, 35, 34, 96, 93, 92, 95, 94)
     return f"\x1b[{codes[index % len(codes)]}m"

@@ -1,8 +1,7 @@
-"""`pyswarm compose stats`: what the containers use, once or as it changes.
+"""`pyswarm compose stats`: the containers' resource usage, once or continuously.
 
-Nodes report figures with their heartbeats. The share of the processors is that between the last two reports; of a
-container with one report, its average since it started.
-"""
+Nodes report stats with their heartbeats. CPU usage is measured between the last two reports; for a container with only
+one report, it is the average since its start."""
 
 from __future__ import annotations
 
@@ -36,19 +35,19 @@ LAYOUT = Layout(
     quiet="Name",
 )
 PAUSE = 1.0
-"""Seconds between two looks."""
+"""Seconds between refreshes."""
 CLEAR = "\x1b[H\x1b[2J"
 
 
 @dataclass(slots=True)
 class Shares:
-    """The containers' shares of the processors, from the reports that were seen so far."""
+    """Computes each container's CPU usage from the reports seen so far."""
 
     _last: dict[str, ContainerStats] = field(default_factory=dict[str, ContainerStats])
     _shares: dict[str, float] = field(default_factory=dict[str, float])
 
     def share(self, figures: ContainerStats, started: float) -> float:
-        """Of one processor, 1.0 being all of it; `started` is when the container did."""
+        """Return the container's CPU usage, where 1.0 is one full CPU. `started` is the container's start time."""
         last = self._last.get(figures.task_id)
         since, used = (last.timestamp, last.cpu_nanos) if last is not None else (started, 0)
         if figures.timestamp > since:
@@ -62,7 +61,7 @@ class Shares:
 def figures_row(
     each: Container, use: ContainerStats | None, share: float, memory: int, full: bool, node: str = ""
 ) -> Struct:
-    """A row of the table; dashes for a container that nothing is known of. `memory` is the node's."""
+    """Build a table row, with dashes if there are no stats for the container. `memory` is the node's total memory."""
     identity = human.short(each.task.status.container_id or each.task.id, full)
     if use is None:
         blank = dict.fromkeys(("CPUPerc", "MemUsage", "MemPerc", "NetIO", "BlockIO", "PIDs"), "--")
@@ -94,7 +93,7 @@ def figures_row(
 async def stats(
     scope: Scope, everything: bool, format: str, no_stream: bool, no_trunc: bool, names: tuple[str, ...]
 ) -> None:
-    """Display the containers' use of resources, live until it is interrupted."""
+    """Display live resource usage of containers until interrupted."""
     shares = Shares()
     memory = {each.id: each.description.resources.memory for each in await scope.client.nodes()}
     while True:

@@ -1,4 +1,4 @@
-"""`pyswarm compose up|create|start|restart|scale`: containers come to life."""
+"""`pyswarm compose up|create|start|restart|scale`: commands that create and start containers."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _create_options = option_set(
         help="Remove containers for services not defined in the Compose file.",
     ),
     click.option("--scale", "scales", multiple=True, metavar="SERVICE=NUM", help="Scale SERVICE to NUM."),
-    click.option("-y", "--yes", is_flag=True, help="Accepted; nothing asks."),
+    click.option("-y", "--yes", is_flag=True, help="Ignored: pyswarm never prompts here."),
 )
 """Options that `up` and `create` share."""
 
@@ -69,12 +69,18 @@ _create_options = option_set(
     "-V",
     "--renew-anon-volumes",
     is_flag=True,
-    help="Give new containers new anonymous volumes, too.",
+    help="Recreate anonymous volumes instead of reusing those of the previous containers.",
 )
-@click.option("-t", "--timeout", type=float, default=None, help="Seconds for containers to stop.")
+@click.option(
+    "-t",
+    "--timeout",
+    type=float,
+    default=None,
+    help="Seconds to wait for containers to stop before killing them.",
+)
 @click.option("--timestamps", is_flag=True, help="Show timestamps.")
 @click.option("--wait", "until_healthy", is_flag=True, help="Wait for services to be running|healthy.")
-@click.option("--wait-timeout", type=float, default=None, help="Most seconds to wait.")
+@click.option("--wait-timeout", type=float, default=None, help="Maximum number of seconds to wait.")
 @click.option("-w", "--watch", "then_watch", is_flag=True, help="Watch source code and refresh containers.")
 @_create_options
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
@@ -115,7 +121,7 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
 
 
 def _check(options: Mapping[str, Any]) -> None:
-    """Refuse what excludes each other, in docker compose's words."""
+    """Reject mutually exclusive flags, with Docker Compose's messages."""
     if options["build"] and options["no_build"]:
         raise Invalid("--build and --no-build are incompatible")
     if options["force_recreate"] and options["no_recreate"]:
@@ -136,11 +142,11 @@ def _check(options: Mapping[str, Any]) -> None:
     if options["attach"] and options["attach_dependencies"]:
         raise Invalid("--attach and --attach-dependencies are incompatible")
     if options["menu"]:
-        refuse("--menu", "there are no shortcuts: press Ctrl+C to stop")
+        refuse("--menu", "there is no interactive menu: press Ctrl+C to stop")
 
 
 def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
-    """The specs that are meant, as of one machine but for node and images."""
+    """Return the specs of the selected services, converted for one machine but without node placement or image ids."""
     project = scope.loaded()
     specs = specs_of(project)
     if names:
@@ -153,7 +159,7 @@ def _selected(scope: Scope, names: Sequence[str], no_deps: bool) -> StackSpecs:
 
 
 def _shown(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> list[str]:
-    """The services whose log is shown."""
+    """Return the services whose logs are shown."""
     project = scope.loaded()
     if options["attach"]:
         wanted = [local.checked(project, name) and name for name in options["attach"]]
@@ -178,7 +184,7 @@ def _shown(scope: Scope, names: Sequence[str], options: Mapping[str, Any]) -> li
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True)
 async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
-    """Create what services need, and do not start them: images, networks, volumes, and services that are stopped."""
+    """Create images, networks, volumes and services without starting the services."""
     if options["build"] and options["no_build"]:
         raise Invalid("--build and --no-build are incompatible")
     await bring(scope, _selected(scope, names, False), UpOptions.among(names=names, no_start=True, **options))
@@ -189,16 +195,16 @@ async def create(scope: Scope, names: tuple[str, ...], **options: Any) -> None:
 
 @click.command(cls=ComposeCommand)
 @click.option("--wait", "until_healthy", is_flag=True, help="Wait for services to be running|healthy.")
-@click.option("--wait-timeout", type=float, default=None, help="Most seconds to wait.")
+@click.option("--wait-timeout", type=float, default=None, help="Maximum number of seconds to wait.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def start(
     scope: Scope, until_healthy: bool, wait_timeout: float | None, names: tuple[str, ...]
 ) -> None:
-    """Start services, and what they depend on."""
+    """Start services and their dependencies."""
     chosen = scope.chosen(names)
     if not chosen:
-        raise NotFound(f"project {scope.name} has no containers to start: `compose up` makes them")
+        raise NotFound(f"project {scope.name} has no containers to start: create them with `compose up`")
     ids = await begin(scope, needed_by(scope, chosen))
     if ids:
         await until_started(scope, ids, healthy=until_healthy, timeout=wait_timeout)
@@ -210,7 +216,7 @@ async def start(
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def restart(scope: Scope, no_deps: bool, timeout: float | None, names: tuple[str, ...]) -> None:
-    """Restart service containers, running ones in their place; ended ones are replaced."""
+    """Restart service containers. Running containers restart in place; exited ones are replaced."""
     chosen = scope.chosen(names)
     if scope.project is not None and names and not no_deps:
         more = local.dependents(scope.project, names)
@@ -234,7 +240,7 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     chosen = scope.chosen(list(counts))
     missing = sorted(set(counts) - {short_name(each) for each in chosen})
     if missing:
-        raise NotFound(f"service {missing[0]} has no containers yet: `compose up --scale` makes them")
+        raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
     ids: list[str] = []
     before = standing_before(scope)
     for each in chosen:

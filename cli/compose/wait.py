@@ -1,4 +1,4 @@
-"""Waiting for a project's containers: until they have started, are healthy, have ended, or are gone."""
+"""Waits for a project's containers to start, become healthy, exit or be removed."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ from pyswarm.status.tasks import age_order, fits_nowhere, slot_key
 from pyswarm.status.up_to_date import up_to_date
 
 PATIENCE = 5.0
-"""Seconds after which people are told what is waited for."""
+"""Seconds after which the command prints what it is waiting for."""
 
 
 class NotStarted(PyswarmError):
-    """A container could not be started, or did not become healthy; the text says which, and why."""
+    """A container failed to start or to become healthy. The message names the container and the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """Where the containers of some services are at one moment."""
+    """A snapshot of how far the containers of some services have started."""
 
     done: tuple[Container, ...]
     waiting: tuple[str, ...]
-    """Why the others are not there yet, a line each."""
+    """One line per container that is not ready yet, with the reason."""
     failed: tuple[str, ...] = ()
     keys: Mapping[str, object] = field(default_factory=dict[str, object])
     """For lines of `waiting` that may contain a countdown: a value that changes only when the reason does."""
@@ -49,9 +49,9 @@ def standing(
     now: float,
     completing: Collection[str] = (),
 ) -> Standing:
-    """Which containers have started (with `healthy`: run and are healthy, or have done what those of the services
-    `completing` are to do once), which wait, which cannot; pure. Those that there are too many of are waited for until
-    they have ended."""
+    """Classify the containers as done, waiting or failed. Done means started or, with `healthy`, running and healthy; a
+    container of a service in `completing` is also done once it exits with 0. Surplus containers count as waiting until
+    they have stopped."""
     done: list[Container] = []
     waiting: list[str] = []
     failed: list[str] = []
@@ -87,7 +87,7 @@ def standing(
 
 
 def _problem(each: Container, healthy: bool) -> str:
-    """Why this container will never be there; "" while it may."""
+    """Return why this container can never become ready, or "" if it still can."""
     if each.restarts:
         return ""
     err = each.task.status.err
@@ -108,7 +108,8 @@ def _why(each: Container, now: float) -> str:
 
 
 def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
-    """Services that wait for a dependency that will not come: it ended, or failed to; pure."""
+    """Return an error for each required dependency that can no longer be met because its container exited or failed to
+    start."""
     by_name = {each.spec.name: each for each in services}
     found: list[str] = []
     for service in services:
@@ -134,7 +135,7 @@ def blocked(services: Sequence[Service], tasks: Sequence[Task]) -> list[str]:
 
 
 def _waited_for(services: Iterable[Service], condition: str) -> set[str]:
-    """Names of the services that others depend on in this way."""
+    """Return the names of the services that others depend on with this condition."""
     return {
         each.service
         for service in services
@@ -146,8 +147,9 @@ def _waited_for(services: Iterable[Service], condition: str) -> set[str]:
 def unhealthy(
     services: Sequence[Service], tasks: Sequence[Task], before: Collection[str], ids: Collection[str] = ()
 ) -> list[str]:
-    """Containers whose health somebody waits for, and that have become unhealthy, but for the tasks of `before`: the
-    managers start them anew, docker compose waits no longer; pure. `ids`: services that are waited for themselves."""
+    """Return an error for each container that should become healthy but is unhealthy, ignoring the task ids in
+    `before`. The managers would restart it, but Docker Compose stops waiting. `ids` are services whose health the
+    command itself awaits."""
     needed = _waited_for(services, "service_healthy")
     found: list[str] = []
     for service in services:
@@ -168,7 +170,7 @@ def unhealthy(
 
 
 def unhealthy_task_ids(tasks: Iterable[Task]) -> set[str]:
-    """Ids of the tasks that are, or ended, unhealthy."""
+    """Return the ids of the tasks that are unhealthy, or were when they stopped."""
     return {each.id for each in tasks if each.status.health == "unhealthy"}
 
 
@@ -179,7 +181,7 @@ def obstacles(
     before: Collection[str],
     ids: Collection[str] = (),
 ) -> list[str]:
-    """Why it is of no use to wait any longer, a line each; see `unhealthy` for `before` and `ids`; pure."""
+    """Return the reasons why further waiting is pointless, one per line. See `unhealthy` for `before` and `ids`."""
     problems = list(found.failed)
     if found.waiting:
         problems += [*blocked(services, tasks), *unhealthy(services, tasks, before, ids)]
@@ -187,7 +189,7 @@ def obstacles(
 
 
 def hopeless(tasks: Sequence[Task], now: float) -> str:
-    """What is said of containers that do not get on by themselves; "" while one may; pure."""
+    """Return the heading of the error for containers that cannot make progress, or "" if they still can."""
     slots: dict[str, list[Task]] = {}
     for task in sorted(tasks, key=age_order):
         slots.setdefault(slot_key(task), []).append(task)
@@ -199,13 +201,13 @@ def hopeless(tasks: Sequence[Task], now: float) -> str:
 
 
 def standing_before(scope: Scope) -> dict[str, str]:
-    """The project's containers, by name: the task of each that runs, "" for one that has ended."""
+    """Map each container's name to its task id, or to "" if it has exited."""
     found = containers(scope.services, scope.tasks)
     return {each.name: each.task.id if alive(each.task.status.state) else "" for each in found}
 
 
-def _told(each: Container, before: Mapping[str, str] | None, healthy: bool) -> Sequence[str]:
-    """What is said of a container that is there, as docker compose does."""
+def _progress_steps(each: Container, before: Mapping[str, str] | None, healthy: bool) -> Sequence[str]:
+    """Return the progress steps that Docker Compose prints for a container that is ready."""
     steps = ["Exited" if stage(each.task) == "exited" else "Healthy"] if healthy else ["Started"]
     if before is None or before.get(each.name) == "":
         return steps
@@ -224,9 +226,9 @@ async def until_started(
     timeout: float | None = None,
     before: Mapping[str, str] | None = None,
 ) -> None:
-    """Return when every container of the services has started, with a line for each. Raises NotStarted, also when
-    what is left has fitted nowhere for a while, or fails each time. `before` (see `standing_before`) is given by who
-    makes containers."""
+    """Wait until all containers of the services have started, printing a line for each. Raises NotStarted, also if the
+    remaining ones stay unschedulable or keep failing. Callers that create containers pass `before` (see
+    `standing_before`)."""
     former = unhealthy_task_ids(scope.tasks)
     told: set[object] = set()
     patience = moved = asyncio.get_running_loop().time()
@@ -246,7 +248,7 @@ async def until_started(
                 for each in found.done:
                     if each.name not in told:
                         told.add(each.name)
-                        for step in _told(each, before, healthy):
+                        for step in _progress_steps(each, before, healthy):
                             say("Container", each.name, step)
                 if problems := obstacles(found, scope.services, scope.tasks, former, ids if healthy else ()):
                     raise NotStarted("\n".join(problems))
@@ -275,8 +277,8 @@ async def until_ended(
     verb: str,
     tasks: Collection[str] | None = None,
 ) -> None:
-    """Return when no container of the services lives (of these `tasks` alone, if they are given), with a line for
-    each. After `grace` seconds those that still live are killed. Nobody hears of those on a node that is down."""
+    """Wait until all containers of the services (or only these `tasks`) have stopped, printing a line for each.
+    Containers still running after `grace` seconds are killed. Those on a node that is down are not waited for."""
     loop = asyncio.get_running_loop()
     kill_at = None if grace is None else loop.time() + grace
     services = [each for each in scope.services if each.id in ids]
@@ -301,15 +303,15 @@ async def until_ended(
 
 
 def _living(services: Sequence[Service], tasks: Sequence[Task]) -> list[Container]:
-    """Every task that has a process, or may have one soon; older ones of a slot too."""
+    """Return every task that has or may soon have a process, including a slot's older tasks."""
     by_id = {service.id: service for service in services}
     mine = (task for task in tasks if task.service_id in by_id)
     return [container_of(by_id[task.service_id], task) for task in mine if alive(task.status.state)]
 
 
 async def signal_tasks(scope: Scope, tasks: Sequence[Task], signal: str) -> list[str]:
-    """Send a signal to the main processes; ids of those that were there to get it. Raises Conflict where a node
-    is not able to."""
+    """Send a signal to the tasks' main processes, and return the ids of those that received it. Raises Conflict if a
+    node cannot send it."""
     reached: list[str] = []
     for task in tasks:
         if not task.node_id or task.status.state < TaskState.STARTING:

@@ -1,8 +1,7 @@
-"""`pyswarm compose watch`: `develop.watch`: sync, rebuild, restart when files change.
+"""`pyswarm compose watch`: syncs, rebuilds or restarts services when files change, following `develop.watch`.
 
-The kernel says which paths change (inotify); after a short calm what changed is matched with the rules, and each
-service gets the most that its rules ask for: rebuild over restart over sync.
-"""
+inotify reports the changed paths. After a short quiet period they are matched against the rules, and each service gets
+the strongest action that its rules request: rebuild, then restart, then sync."""
 
 from __future__ import annotations
 
@@ -40,9 +39,9 @@ if TYPE_CHECKING:
     from pyswarm.objects import Service, Task
 
 CALM = 0.3
-"""Seconds without a change before the changes are acted upon."""
+"""Seconds without a change before pending changes are processed."""
 LONGEST = 3.0
-"""Seconds after which they are, calm or not."""
+"""Seconds after which pending changes are processed even if more keep arriving."""
 _DELETE, _MOVED_FROM, _ATTRIB = 0x200, 0x40, 0x4
 _ACTIONS = ("sync", "rebuild", "restart", "sync+restart", "sync+exec")
 _TEMPORARY = (
@@ -57,7 +56,7 @@ _TEMPORARY = (
     "*___jb_old___",
     ".DS_Store",
 )
-"""What editors make beside the file that they save."""
+"""Temporary files that editors create next to the file being saved."""
 
 Patterns = Sequence[tuple[re.Pattern[str], bool]]
 
@@ -68,31 +67,31 @@ class Rule:
 
     service: str
     path: str
-    """Absolute: a directory or a file."""
+    """Absolute path of a directory or a file."""
     action: Literal["sync", "rebuild", "restart", "sync+restart", "sync+exec"]
     target: str = ""
     ignore: Patterns = ()
-    """Relative to `path`."""
+    """Patterns relative to `path`."""
     include: Patterns = ()
     command: tuple[str, ...] = ()
-    """For sync+exec."""
+    """The command for sync+exec."""
     initial: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Work:
-    """What one service is to get for some changes."""
+    """The actions that one service needs after some changes."""
 
     service: str
     rebuild: bool = False
     restart: bool = False
     copies: tuple[tuple[str, str], ...] = ()
-    """(path here, path in the container); the path here may be gone: so it goes there too."""
+    """Pairs of (local path, container path). If the local path was deleted, the container path is deleted too."""
     commands: tuple[tuple[str, ...], ...] = ()
 
 
 def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
-    """The rules of these services, or of all. Raises Invalid when there are none, or one cannot work."""
+    """Return the watch rules of these services, or of all. Raises Invalid if there are none or one is invalid."""
     for name in names:
         local.checked(project, name)
     found: list[Rule] = []
@@ -103,7 +102,7 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
         for index, each in enumerate(service.develop.watch):
             place = f"services.{name}.develop.watch[{index}]"
             if each.action not in _ACTIONS:
-                raise Invalid(f"{place}.action: {each.action!r} is none of {', '.join(_ACTIONS)}")
+                raise Invalid(f"{place}.action: {each.action!r} is not one of {', '.join(_ACTIONS)}")
             if each.action.startswith("sync") and not each.target:
                 raise Invalid(f"{place}: {each.action} needs a target: the path in the container")
             if each.action == "rebuild" and service.build is None:
@@ -129,8 +128,8 @@ def rules(project: Project, names: Sequence[str] = ()) -> list[Rule]:
 
 
 def _docker_ignore(context: str, path: str) -> Patterns:
-    """The context's `.dockerignore` for a rule that watches the context or something in it; the patterns count from
-    the context, so they apply to a rule on the context itself alone."""
+    """Return the build context's `.dockerignore` patterns for a rule. They are relative to the context, so they apply
+    only to a rule that watches the context itself."""
     file = Path(context) / ".dockerignore" if context.startswith("/") else None
     if file is None or os.path.normpath(context) != path or not file.is_file():
         return ()
@@ -138,7 +137,7 @@ def _docker_ignore(context: str, path: str) -> Patterns:
 
 
 def matched(rule: Rule, path: str) -> str | None:
-    """The path relative to the rule's ("." for the rule's own), or None when the rule does not mean it; pure."""
+    """Return the path relative to the rule's path ("." for that path itself), or None if the rule does not match it."""
     relative = os.path.relpath(path, rule.path)
     if relative.startswith(".."):
         return None
@@ -153,8 +152,8 @@ def matched(rule: Rule, path: str) -> str | None:
 
 
 def plan(rules: Sequence[Rule], paths: Iterable[str]) -> list[Work]:
-    """What the changed paths ask for, a Work per service, in order of their names; pure. Of several rules of a
-    service that mean one path, the first counts."""
+    """Return one Work per service affected by the changed paths, sorted by service name. If several rules of a service
+    match a path, the first wins."""
     works: dict[str, dict[str, Rule]] = {}
     for path in sorted(set(paths)):
         for rule in rules:
@@ -186,7 +185,7 @@ def _work(service: str, changed: Mapping[str, Rule]) -> Work:
 
 
 class Tree:
-    """Directories and all below them under inotify; `changed` holds the paths that changed."""
+    """Watches directory trees with inotify. `changed` holds the paths that changed."""
 
     def __init__(self, roots: Iterable[str]) -> None:
         from node_agent.logs import inotify
@@ -203,7 +202,7 @@ class Tree:
                 self._one(str(Path(root).parent))
 
     def add(self, directory: str, *, new: bool = False) -> None:
-        """Watch a directory and those below it. What a `new` one holds already counts as changed."""
+        """Watch a directory recursively. If it is `new`, the files already in it count as changed."""
         for place, folders, files in os.walk(directory):
             folders[:] = [name for name in folders if name != ".git"]
             self._one(place)
@@ -230,7 +229,7 @@ class Tree:
             self._watched.discard(place)
 
     async def batch(self) -> set[str]:
-        """The changes of the next burst."""
+        """Wait for the next burst of changes and return the changed paths."""
         await self.event.wait()
         loop = asyncio.get_running_loop()
         end = loop.time() + LONGEST
@@ -253,7 +252,7 @@ class Tree:
 
 
 class Watcher:
-    """Acts on changes of one project."""
+    """Applies file changes to the services of one project."""
 
     def __init__(self, scope: Scope, specs: StackSpecs, found: Sequence[Rule], quiet: bool) -> None:
         self._scope = scope
@@ -277,7 +276,7 @@ class Watcher:
             tree.close()
 
     async def _initial(self) -> None:
-        """Rules with `initial_sync` bring the containers up to date first, once they run."""
+        """Perform the first sync for rules with `initial_sync`, once their containers are running."""
         names = sorted({rule.service for rule in self._rules if rule.initial})
         await self._scope.refresh()
         while any(self._starting(name) for name in names):
@@ -323,7 +322,7 @@ class Watcher:
         return [each.task for each in found if each.runs]
 
     def _starting(self, name: str) -> bool:
-        """Whether a container of the service is on its way."""
+        """Return whether a container of the service is still starting."""
         services = self._services(name)
         found = containers(services, self._scope.tasks)
         return any(stage(each.task) == "waiting" for each in found) or (
@@ -355,7 +354,7 @@ class Watcher:
 
 
 def archive(copies: Sequence[tuple[str, str]]) -> IO[bytes]:
-    """The paths that exist as an archive to be unpacked at /, owned by root."""
+    """Pack the paths that still exist into a tar archive, owned by root, to be unpacked at /."""
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as tar:
         for here, inside in copies:
@@ -377,13 +376,15 @@ def archive(copies: Sequence[tuple[str, str]]) -> IO[bytes]:
 async def watching(
     scope: Scope, specs: StackSpecs, names: Sequence[str] = (), *, quiet: bool = False
 ) -> None:
-    """Watch until it is cancelled."""
+    """Watch for changes until cancelled."""
     await Watcher(scope, specs, rules(scope.loaded(), names), quiet).run()
 
 
 @click.command(cls=ComposeCommand)
 @click.option("--no-up", is_flag=True, help="Do not build & start services before watching.")
-@click.option("--prune/--no-prune", default=False, help="Prune dangling images on rebuild: not done here.")
+@click.option(
+    "--prune/--no-prune", default=False, help="Ignored: use `pyswarm image prune` to remove dangling images."
+)
 @click.option("--quiet", is_flag=True, help="Hide build output.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project(needed=True)
@@ -403,7 +404,7 @@ async def watch(scope: Scope, no_up: bool, prune: bool, quiet: bool, names: tupl
 
 
 def _end() -> None:
-    """Ctrl-C ends watching at once, whatever is under way with the cluster: there is nothing to take back."""
+    """Exit immediately on Ctrl-C, even during a cluster operation. There is nothing to undo."""
     with contextlib.suppress(OSError):
         sys.stderr.write("\n")
         sys.stderr.flush()

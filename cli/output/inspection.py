@@ -1,4 +1,5 @@
-"""`inspect` of any noun: what was found is printed, what was not is an error at the end."""
+"""Runs `inspect` or `rm` over several objects: results are printed first, and errors are reported together at the
+end."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ T = TypeVar("T")
 
 
 class Failures:
-    """What went wrong with some of several things; the others are done all the same."""
+    """Collects errors while a command works through several objects, so that one failure does not stop the rest."""
 
     def __init__(self, kinds: tuple[type[PyswarmError], ...] = (PyswarmError,)) -> None:
         self.errors: list[PyswarmError] = []
@@ -28,21 +29,22 @@ class Failures:
 
     @contextmanager
     def kept(self, of: str = "") -> Generator[None]:
-        """Keep an error of the block for the end; `of` names the thing where the error does not."""
+        """Catch an error raised in the block and save it for `finish`. `of` is a name to prefix to an error that lacks
+        one."""
         try:
             yield
         except self._kinds as error:
             self.errors.append(type(error)(f"{of}: {error}") if of else error)
 
     def finish(self) -> None:
-        """Raise what was kept: see `finish`."""
+        """Raise the collected errors (see the function `finish`)."""
         finish(self.errors)
 
 
 async def gather(
     refs: Sequence[str], fetch: Callable[[str], Awaitable[T]]
 ) -> tuple[list[T], list[PyswarmError]]:
-    """What `fetch` finds for each reference, in order, and the errors of the others."""
+    """Call `fetch` for each reference, and return the objects found, in order, and the errors for the rest."""
     found: list[T] = []
     failures = Failures((NotFound, Conflict))
     for ref in refs:
@@ -60,8 +62,8 @@ async def inspect(
     *,
     strict: bool = False,
 ) -> None:
-    """Print each object as JSON, through `format`, or with `pretty` for people. Raises the first error after
-    printing what was found."""
+    """Print each object as JSON, through the template `format`, or in human-friendly form with `pretty`. Errors are
+    raised after the objects that were found are printed."""
     if pretty is not None and format:
         raise Invalid("--format is incompatible with human friendly format")
     found, errors = await gather(refs, fetch)
@@ -73,7 +75,7 @@ async def inspect(
 
 
 def finish(errors: Sequence[PyswarmError]) -> None:
-    """Raise what went wrong: one error as it is, several as one with a line each."""
+    """Raise the errors, if any: a single one unchanged, several as one error with a line each."""
     if len(errors) == 1:
         raise errors[0]
     if errors:
@@ -85,7 +87,7 @@ def _capital(text: str) -> str:
 
 
 async def remove_each(refs: Sequence[str], remove: Callable[[str], Awaitable[None]]) -> None:
-    """Remove each, print its name, go on after an error and raise all of them at the end."""
+    """Remove each object and print its name. Continues after an error, and raises all errors at the end."""
     failures = Failures()
     for ref in refs:
         with failures.kept():
@@ -95,12 +97,12 @@ async def remove_each(refs: Sequence[str], remove: Callable[[str], Awaitable[Non
 
 
 async def remove_all(client: Client, kind: Kind, refs: Sequence[str], *, force: bool = False) -> None:
-    """Remove objects of one kind, each as `remove_each` does."""
+    """Remove several objects of one kind with `remove_each`."""
     await remove_each(refs, lambda ref: client.remove(kind, ref, force=force))
 
 
 async def unless_gone(removal: Awaitable[None], force: bool) -> None:
-    """Await a removal; with `force` an object that does not exist is no error."""
+    """Await a removal. With `force`, a missing object is not an error."""
     try:
         await removal
     except NotFound:

@@ -1,4 +1,4 @@
-"""How grave a line of a log says that it is; pure. The page reads lines in the browser, and a test holds both alike."""
+"""Detects the severity of a log line. The web UI does the same in JavaScript, and a test keeps the two in agreement."""
 
 from __future__ import annotations
 
@@ -32,17 +32,17 @@ _GLOG = re.compile(r"([IWEF])\d{4} \d\d:\d\d:\d\d")
 _TRACE = re.compile(
     r"\s|$|Traceback \(|Caused by:|During handling of|The above exception|[\w.$]*(?:Error|Exception)(?::|\s*$)"
 )
-"""How a line begins that goes on with the one before it."""
+"""Matches the start of a line that continues the previous one, such as a stack trace."""
 
 
 def level_of(line: str) -> int:
-    """The place in LEVELS; -1 where the line does not say."""
+    """Return the line's level as an index into LEVELS, or -1 if it has none."""
     text = _COLOUR.sub("", line).rstrip("\r\n")
     if text.startswith("{"):
         with suppress(ValueError, RecursionError):
             fields = json.loads(text)
             said = next((fields[key] for key in _KEYS if fields.get(key) is not None), "")
-            if isinstance(said, (int, float)):  # pino's and bunyan's
+            if isinstance(said, (int, float)):  # numeric levels, as in pino and bunyan
                 return sum(said >= least for least in (30, 40, 50))
             return _WORDS.get(str(said).lower(), -1)
     for pattern in _SAID:
@@ -53,15 +53,15 @@ def level_of(line: str) -> int:
 
 
 class Threshold:
-    """Lets lines of a level or above it pass, each with the trace that follows it."""
+    """A filter that passes lines at or above a level, together with the stack traces that follow them."""
 
     def __init__(self, level: str) -> None:
         self._least = _WORDS[level]
         self._passing: set[Hashable] = set()
-        """The sources whose last line has passed."""
+        """The sources whose most recent line passed."""
 
     def passes(self, source: Hashable, line: str) -> bool:
-        """To be asked of every line, in the order in which its `source` wrote them."""
+        """Return whether to show the line. Call it for every line, in the order in which `source` wrote them."""
         level = level_of(line)
         if level >= self._least:
             self._passing.add(source)

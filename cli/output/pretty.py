@@ -1,4 +1,4 @@
-"""`inspect --pretty`: objects in the layout that docker has for people; pure."""
+"""`inspect --pretty`: formats objects in Docker's human-friendly layout."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _seconds(value: float) -> str:
 
 
 def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
-    """A service, with the names of its networks."""
+    """Format a service, showing its networks by name."""
     spec = found.spec
     lines = [
         "",
@@ -52,7 +52,7 @@ def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
 
 
 def _autoscale(scale: Autoscale | None) -> list[str]:
-    """Between which numbers the replicas follow what, for services that are scaled by their use."""
+    """Return the line with an autoscaled service's replica range and targets, or no line for other services."""
     if scale is None:
         return []
     shares = [
@@ -184,7 +184,7 @@ def _healthcheck(check: Healthcheck | None) -> list[str]:
 
 
 def node(found: Node) -> str:
-    """A node."""
+    """Format a node."""
     description = found.description
     lines = [f"ID:\t\t\t{found.id}", *([f"Name:\t\t\t{found.spec.name}"] if found.spec.name else [])]
     lines += _labels(found.spec.labels)
@@ -231,7 +231,7 @@ def _plugins(found: Node) -> list[str]:
 
 
 def _moment(stamp: float) -> str:
-    """A time as docker writes it for people: `2026-01-02 03:04:05.123 +0000 utc`."""
+    """Format a time as Docker's pretty output does: `2026-01-02 03:04:05.123 +0000 utc`."""
     from pyswarm.clock import rfc3339
     from pyswarm.docker.gotemplate import Time
 
@@ -239,13 +239,14 @@ def _moment(stamp: float) -> str:
 
 
 def secret(found: Secret) -> str:
-    """A secret, without its payload."""
+    """Format a secret, without its data."""
     driver = found.spec.driver.name if found.spec.driver else ""
     return _payload(found, " " * 14, [f"Driver:{' ' * 12}{driver}"], " " * 8)
 
 
 def _payload(found: Secret | Config, gap: str, extra: Sequence[str], before_time: str) -> str:
-    """docker lines up the two kinds in two ways."""
+    """Format the fields that secrets and configs share. Docker aligns the two kinds differently, hence the spacing
+    arguments."""
     lines = [
         f"ID:{gap}{found.id}",
         f"Name:{gap}{found.spec.name}",
@@ -258,6 +259,6 @@ def _payload(found: Secret | Config, gap: str, extra: Sequence[str], before_time
 
 
 def config(found: Config) -> str:
-    """A config with its data."""
+    """Format a config, including its data."""
     data = found.spec.data.decode(errors="replace")
     return _payload(found, "\t\t\t", [], f"{' ' * 12}\t") + f"Data:\n{data}\n"

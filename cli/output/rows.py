@@ -1,4 +1,4 @@
-"""Services, tasks and nodes as rows of tables; pure. Used by every command that lists them."""
+"""Converts services, tasks and nodes to table rows, for every command that lists them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ERROR_WIDTH = 30
 
 
 def replicas(service: Service, counts: ServiceCounts) -> str:
-    """`2/3`, `2/3 (max 1 per node)`, `1/2 (3/5 completed)`."""
+    """Format the REPLICAS column: `2/3`, `2/3 (max 1 per node)` or `1/2 (3/5 completed)`."""
     mode, most = service.spec.mode, service.spec.task.placement.max_replicas
     text = f"{counts.running}/{counts.desired}"
     if mode.kind == "replicated-job":
@@ -36,7 +36,7 @@ def replicas(service: Service, counts: ServiceCounts) -> str:
 
 
 def services(found: Sequence[Service], counts: Mapping[str, ServiceCounts]) -> list[Struct]:
-    """Rows of `service ls` and `stack services`, in natural order of names."""
+    """Return the rows of `service ls` and `stack services`, in natural sort order of their names."""
     ordered = sorted(found, key=lambda each: (human.natural(each.spec.name), each.id))
     return [
         row(
@@ -52,7 +52,8 @@ def services(found: Sequence[Service], counts: Mapping[str, ServiceCounts]) -> l
 
 
 def task_name(task: Task, resolve: bool = True) -> str:
-    """`web.1`, or `web.<node id>` for global services; with ids alone unless `resolve`."""
+    """Return `web.1`, or `web.<node id>` for a global service. Without `resolve`, the service's id replaces its
+    name."""
     service = (task.service_name or task.service_id) if resolve else task.service_id
     return f"{service}.{task.slot or task.node_id}"
 
@@ -66,8 +67,8 @@ def tasks(
     full: bool = False,
     indent: bool = True,
 ) -> list[Struct]:
-    """Rows of `ps`: by name, the newest task of a slot first and the ones before it (with `indent`, in tables)
-    indented below."""
+    """Return the rows of `ps`, sorted by name with each slot's newest task first. With `indent`, a slot's older tasks
+    are indented below it."""
     ordered = sorted(found, key=lambda t: (human.natural(task_name(t, resolve)), -t.meta.created_at, t.id))
     shown: list[Struct] = []
     before = ""
@@ -92,7 +93,7 @@ def tasks(
 
 
 def nodes(found: Sequence[Node], self_id: str) -> list[Struct]:
-    """Rows of `node ls`, in natural order of host names."""
+    """Return the rows of `node ls`, in natural sort order of hostnames."""
     ordered = sorted(found, key=lambda node: (human.natural(node.description.hostname), node.id))
     return [_node(node, node.id == self_id) for node in ordered]
 
@@ -115,7 +116,7 @@ def _node(node: Node, own: bool) -> Struct:
 
 
 def _tls_status(node: Node) -> str:
-    """As docker says it: whether the node's certificate is of the root that it is to be of."""
+    """Return Docker's TLS status, which shows whether the node's certificate is signed by the desired root CA."""
     said = node.description
     if not said.root_ca:
         return "Unknown"

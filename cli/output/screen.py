@@ -1,4 +1,4 @@
-"""Tables as a terminal shows them best: no wider than it, and red where something is wrong. Pure but for `width`."""
+"""Fits tables to the terminal's width and highlights bad states in red. Only `width` looks at the terminal."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ import sys
 from collections.abc import Sequence
 
 SHORTEST = 16
-"""Characters that a cut cell keeps, at least."""
+"""Minimum number of characters that a truncated cell keeps."""
 _LEAST = 10
 _GAP = 1
-"""Between columns, where it is narrow."""
+"""Spaces between columns on a narrow terminal."""
 _INDENT = "   "
 _IMAGE, _IMAGE_WIDTH = "IMAGE", 24
 _IMPLIED = ("DESIRED STATE",)
-"""Left out where a row needs several lines: the other state tells it, too."""
+"""Columns omitted when a row needs several lines, because the current state implies them."""
 _NAMES = ("ID", "CONTAINER ID", "IMAGE ID", "NAME", "NAMES", "HOSTNAME", "NODE")
 _FULL_ID = re.compile(r"([0-9a-z]{12})[0-9a-z]{13}(?![0-9a-z])")
 _BAD = re.compile(r"\b(Down|Disconnected|Unreachable|Failed|Rejected|Orphaned)\b")
 
 
 def width() -> int:
-    """Columns of the terminal that standard output is; 0 where it is none, or all is to be shown (`--no-trunc`)."""
+    """Return the terminal's width, or 0 if standard output is not a terminal or `--no-trunc` was given."""
     import click
 
     context = click.get_current_context(silent=True)
@@ -32,8 +32,8 @@ def width() -> int:
 
 
 def fitted(lines: Sequence[str], columns: int) -> list[str]:
-    """Tab separated lines, the headers first, that take no more than `columns` once they are aligned, if they can:
-    columns without a word go, ids lose what nobody types, then the widest texts their ends. Names stay whole."""
+    """Shrink tab-separated lines (header first) so that they fit in `columns` once aligned, if possible. Drops empty
+    columns, shortens ids, then truncates the widest cells. Names are never truncated."""
     rows = [line.split("\t") for line in lines]
     if len(rows) > 1 and _taken(rows) > columns:
         told = [
@@ -46,7 +46,7 @@ def fitted(lines: Sequence[str], columns: int) -> list[str]:
         spare = [0 if rows[0][i] in _NAMES else wide - SHORTEST for i, wide in enumerate(widths)]
         most = max(spare)
         if most <= 0:
-            return _folded(whole, columns)  # cut to pieces it would tell less
+            return _folded(whole, columns)  # truncating further would make the cells unreadable
         index = spare.index(most)
         keep = widths[index] - min(over, max(1, most // 2))
         for row in rows[1:]:
@@ -55,14 +55,14 @@ def fitted(lines: Sequence[str], columns: int) -> list[str]:
 
 
 def _cut(text: str, keep: int, header: str) -> str:
-    """An image's name tells most at its end, all else at its beginning."""
+    """Truncate a cell to `keep` characters. An image name keeps its end, and anything else its beginning."""
     if len(text) <= keep:
         return text
     return f"…{text[1 - keep :]}" if header == _IMAGE else f"{text[: keep - 1]}…"
 
 
 def _folded(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
-    """Each row on several lines: as many columns on one as it has room for, the further ones indented below."""
+    """Spread each row over several lines, with as many columns per line as fit and continuation lines indented."""
     told = [i for i, name in enumerate(rows[0]) if name not in _IMPLIED]
     table = [
         [_cut(row[i], _IMAGE_WIDTH, rows[0][i]) if rows[0][i] == _IMAGE else row[i] for i in told]
@@ -91,5 +91,5 @@ def _taken(rows: Sequence[Sequence[str]]) -> int:
 
 
 def coloured(text: str) -> str:
-    """States that somebody should look at in red, unless NO_COLOR is set."""
+    """Color the states that need attention red, unless NO_COLOR is set."""
     return text if os.environ.get("NO_COLOR") else _BAD.sub("\x1b[31m\\1\x1b[0m", text)

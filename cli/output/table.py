@@ -1,8 +1,8 @@
-"""What `ls`, `ps` and `inspect` print: tables, templates, JSON, YAML; pure but for the look at the terminal.
+"""Output formats of `ls`, `ps` and `inspect`: tables, templates, JSON and YAML. Pure except for reading the terminal's
+width.
 
-A row is a Struct of named fields. `--format` is `table`, `json`, `yaml`, `table TEMPLATE` or a template,
-evaluated per row as docker does; columns are laid out by the rules of Go's text/tabwriter.
-"""
+A row is a Struct of named fields. `--format` is `table`, `json`, `yaml`, `table TEMPLATE` or a template, which is
+evaluated per row as in Docker. Columns follow the rules of Go's text/tabwriter."""
 
 from __future__ import annotations
 
@@ -24,22 +24,22 @@ MIN_WIDTH, PADDING = 10, 3
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """A noun's table: its default columns, the other fields that a template may name, and their headers."""
+    """The table of one object type: its default columns, the other fields available to templates, and their headers."""
 
     columns: tuple[str, ...]
     others: tuple[str, ...] = ()
     headers: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Those that are not their field's name in capitals, as `CREATED AT` is of `CreatedAt`."""
+    """Headers that differ from the default, which is the field name in capitals (`CREATED AT` for `CreatedAt`)."""
     quiet: str = "ID"
     """The field that -q prints."""
     cells: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Templates of columns that show more than their field."""
+    """Templates for columns that show more than their own field."""
 
     def header(self, name: str) -> str:
         return self.headers.get(name, re.sub("(?<=[a-z])(?=[A-Z])", " ", name).upper())
 
     def showing(self, *columns: str) -> Layout:
-        """The same table with other default columns."""
+        """Return the same layout with different default columns."""
         return replace(self, columns=columns, others=(*self.columns, *self.others))
 
     @property
@@ -48,7 +48,7 @@ class Layout:
 
 
 def row(labels: Mapping[str, str] | None = None, **fields: Any) -> Row:
-    """One row. With `labels` come the field Labels (`a=b,c=d`) and the method Label."""
+    """Build a row. Passing `labels` adds the field Labels (`a=b,c=d`) and the method Label."""
     values = dict(fields)
     if labels is not None:
         values["Labels"] = ",".join(f"{key}={labels[key]}" for key in sorted(labels))
@@ -57,7 +57,7 @@ def row(labels: Mapping[str, str] | None = None, **fields: Any) -> Row:
 
 
 def label_method(labels: Mapping[str, str]) -> Callable[[str], str]:
-    """`{{.Label "name"}}` of these labels."""
+    """Return the function behind `{{.Label "name"}}` for these labels."""
 
     def label(name: str) -> str:
         return labels.get(name, "")
@@ -70,7 +70,8 @@ def _label_header(name: str) -> str:
 
 
 def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: bool = False) -> str:
-    """The text for `rows`, ending in a newline unless it is empty. Raises Invalid for a bad template."""
+    """Render `rows` in the given format. The text ends in a newline unless it is empty. Raises Invalid for a bad
+    template."""
     if quiet and format in ("", "table"):
         return "".join(f"{each[layout.quiet]}\n" for each in rows)
     if format == "json":
@@ -90,8 +91,8 @@ def formatted(rows: Sequence[Struct], layout: Layout, format: str = "", quiet: b
 
 
 def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:
-    """The header and a line for each row, with tabs between the columns. Where these are fields alone, nothing of the
-    template's language is needed, which takes longer to import than most answers take."""
+    """Return the header and one tab-separated line per row. Columns that are plain fields bypass the template engine,
+    which takes longer to import than most requests take."""
     if not source and not layout.cells:
         header = "\t".join(map(layout.header, layout.columns))
         return [header, *("\t".join(printed(each[name]) for name in layout.columns) for each in rows)]
@@ -101,7 +102,7 @@ def _lines(rows: Sequence[Struct], layout: Layout, source: str) -> list[str]:
 
 
 def parsed(source: str, *, strict: bool = False) -> Template:
-    """A template as typed on a command line, where `\\t` and `\\n` stand for tab and newline."""
+    """Parse a template from the command line, where `\\t` and `\\n` stand for tab and newline."""
     from pyswarm.docker.gotemplate import Template
 
     try:
@@ -111,11 +112,13 @@ def parsed(source: str, *, strict: bool = False) -> Template:
 
 
 def executed(template: Template, data: object) -> str:
-    """The template's text for one element. Raises Invalid."""
+    """Render the template for one element. Raises Invalid."""
     try:
         return template.execute(data)
     except TemplateError as error:
-        fields = f"\nThere are: {', '.join(f'.{name}' for name in data)}" if isinstance(data, Row) else ""
+        fields = (
+            f"\nAvailable fields: {', '.join(f'.{name}' for name in data)}" if isinstance(data, Row) else ""
+        )
         raise Invalid(f"template parsing error: {error}{fields}") from None
 
 
@@ -129,8 +132,8 @@ def _header(source: str, layout: Layout) -> str:
 
 
 def aligned(lines: Sequence[str], padding: int = PADDING) -> str:
-    """Tab separated lines in columns. As in text/tabwriter a column is a run of neighbouring lines that have
-    a tab there, and the text after a line's last tab belongs to no column."""
+    """Align tab-separated lines in columns. As in text/tabwriter, a column is a run of adjacent lines with a tab in
+    that position, and the text after a line's last tab belongs to no column."""
     cells = [line.split("\t") for text in lines for line in text.split("\n")]
     widths: list[list[int]] = [[0] * len(line) for line in cells]
     _measure(cells, widths, 0, len(cells), 0, padding)
@@ -160,8 +163,8 @@ def _measure(
 
 
 def inspected(elements: Sequence[Struct], format: str = "", *, strict: bool = False) -> str:
-    """What `inspect` prints for the elements that were found. `strict`: as for docker's nouns whose templates
-    fall back on the raw answer (networks, volumes, images), a missing key is an error."""
+    """Render the output of `inspect`. With `strict` a missing key is an error, as it is in Docker for the types whose
+    templates fall back to the raw response (networks, volumes, images)."""
     if not format:
         return to_json(list(elements), indent=4) + "\n"
     if format == "yaml":
@@ -171,7 +174,7 @@ def inspected(elements: Sequence[Struct], format: str = "", *, strict: bool = Fa
 
 
 def _plain(value: Any) -> Any:
-    """Structs as dicts and lists that a YAML writer knows."""
+    """Convert Structs to plain dicts and lists for the YAML writer."""
     if isinstance(value, Mapping):
         return {str(key): _plain(each) for key, each in value.items() if not callable(each)}
     if isinstance(value, (list, tuple)):

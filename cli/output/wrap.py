@@ -1,4 +1,4 @@
-"""Sentences for people, broken where their terminal ends."""
+"""Wraps text to the terminal's width."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ import textwrap
 
 
 def paragraph(text: str, first: str = "", rest: str = "") -> str:
-    """`text` after `first`, its further lines after `rest`; commands and addresses stay whole."""
+    """Wrap `text`, prefixing the first line with `first` and the others with `rest`. Long words such as commands and
+    addresses are not broken."""
     width = min(shutil.get_terminal_size().columns, 110)
     return textwrap.fill(
         text,

@@ -1,4 +1,4 @@
-"""Kinds of values that several commands' options take, as click's types."""
+"""Click parameter types shared by several commands."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pyswarm.errors import Invalid
 
 
 class Parsed(click.ParamType):  # pyright: ignore[reportMissingTypeArgument] - generic only since click 8.4
-    """A value read by a function of our own; a word that it refuses is wrong usage."""
+    """A parameter type parsed by one of our own functions. A value that it rejects is a usage error."""
 
     def __init__(self, name: str, read: Callable[[str], Any]) -> None:
         self.name = name

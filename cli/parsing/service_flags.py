@@ -1,8 +1,7 @@
-"""The flags of `service create` and `service update`, and a spec with those flags applied; pure but for files.
+"""The flags of `service create` and `service update`, and how they change a spec. Pure except for reading env files.
 
-One function, `apply`, serves both: creating is updating a blank spec. A flag that was not given is None (or an
-empty tuple) and changes nothing.
-"""
+`apply` serves both commands: creating a service is updating a blank spec. A flag that was not given is None (or an
+empty tuple) and changes nothing."""
 
 from __future__ import annotations
 
@@ -44,16 +43,16 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class _List:
-    """A flag that may be repeated: `--NAME` of create, `--NAME-add` and `--NAME-rm` of update."""
+    """A repeatable flag: `--NAME` for create, `--NAME-add` and `--NAME-rm` for update."""
 
     name: str
     help: str
     short: str = ""
     of: Kind | None = None
-    """What its values name, for the tab key."""
+    """The kind of object that its values name, for shell completion."""
 
     def option(self, *names: str, help: str) -> Callable[[Any], Any]:
-        """One of its options."""
+        """Return one of the click options for this flag."""
         return click.option(
             *names, multiple=True, help=help, shell_complete=complete(self.of) if self.of else None
         )
@@ -87,7 +86,7 @@ _COUNT = click.IntRange(min=0)
 
 
 def _scalars() -> list[Callable[[Command], Command]]:
-    """Options that create and update share."""
+    """Return the options that create and update share."""
     option = click.option
     update: list[Callable[[Any], Any]] = []
     for kind in ("update", "rollback"):
@@ -117,7 +116,7 @@ def _scalars() -> list[Callable[[Command], Command]]:
             option(
                 f"--{kind}-parallelism",
                 type=_COUNT,
-                help=f"Tasks in one {kind} at the same time, 0 for all (default 1)",
+                help=f"Maximum number of tasks in a {kind} at the same time, 0 for all (default 1)",
             ),
         ]
     return [
@@ -162,7 +161,7 @@ def _scalars() -> list[Callable[[Command], Command]]:
         option(
             "--restart-condition",
             type=click.Choice(("none", "on-failure", "any")),
-            help="When to restart (default any; of jobs on-failure)",
+            help="When to restart (default any; on-failure for jobs)",
         ),
         option("--restart-delay", type=DURATION, help="Delay between restart attempts (default 5s)"),
         option("--restart-max-attempts", type=_COUNT, help="Maximum number of restarts before giving up"),
@@ -185,7 +184,7 @@ def _scalars() -> list[Callable[[Command], Command]]:
 
 
 def create_options(command: Command) -> Command:
-    """Every option of `service create`."""
+    """Add all options of `service create` to a command."""
     modes = ("replicated", "global", "replicated-job", "global-job")
     lists = [
         each.option(
@@ -205,7 +204,7 @@ def create_options(command: Command) -> Command:
 
 
 def update_options(command: Command) -> Command:
-    """Every option of `service update`."""
+    """Add all options of `service update` to a command."""
     lists: list[Callable[[Any], Any]] = []
     for each in LISTS:
         lists.append(each.option(f"--{each.name}-add", help=f"Add: {each.help}"))
@@ -235,7 +234,7 @@ class Flags:
         return self._given.get(f"{name}_rm") or ()
 
     def changed(self, fields: Mapping[str, str]) -> dict[str, Any]:
-        """Keyword arguments for `replace`: attribute -> value, of the flags that were given."""
+        """Return keyword arguments for `replace`, mapping attribute to value for each flag that was given."""
         return {field: self[flag] for field, flag in fields.items() if self[flag] is not None}
 
 
@@ -245,8 +244,8 @@ def apply(
     environ: Mapping[str, str],
     network_ids: Mapping[str, str] | None = None,
 ) -> ServiceSpec:
-    """`spec` with the flags applied. `environ` gives a bare `--env NAME` its value; `network_ids` are the ids
-    of the networks that are named, for those that the spec holds by id. Raises Invalid."""
+    """Return `spec` with the flags applied. `environ` supplies the value of a bare `--env NAME`. `network_ids` maps
+    network names to ids, to match attachments that the spec stores by id. Raises Invalid."""
     flags = Flags(given)
     ids = network_ids or {}
     mode = _mode(spec.mode, flags)
@@ -263,7 +262,7 @@ def apply(
 
 
 def _run_once(task: TaskSpec, mode: ServiceMode, flags: Flags) -> TaskSpec:
-    """A job that says nothing of when to restart does so on failure: to have completed is its end."""
+    """Default a job's restart condition to on-failure, so that a completed task is not run again."""
     if not mode.kind.endswith("-job") or flags["restart_condition"] or task.restart.condition != "any":
         return task
     return replace(task, restart=replace(task.restart, condition="on-failure"))
@@ -276,13 +275,13 @@ def _without(items: Sequence[T], removed: Sequence[str], key: Callable[[T], str]
 def _merged(
     items: Sequence[T], added: Sequence[T], removed: Sequence[str], key: Callable[[T], str]
 ) -> tuple[T, ...]:
-    """Old items less those removed or replaced, then the new ones."""
+    """Return the old items without those removed or replaced, followed by the new ones."""
     keys = [key(item) for item in added]
     return (*_without(items, [*removed, *keys], key), *added)
 
 
 def _words(items: Sequence[str], flags: Flags, name: str) -> tuple[str, ...]:
-    """A list of plain words, each at most once, in order."""
+    """Apply the add and remove flags to a list of strings, keeping order and dropping duplicates."""
     kept = [item for item in items if item not in flags.removing(name)]
     return tuple(dict.fromkeys([*kept, *flags.adding(name)]))
 
@@ -375,11 +374,11 @@ def _split(text: str) -> list[str]:
     try:
         return shlex.split(text)
     except ValueError as error:
-        raise Invalid(f"cannot split {text!r} into words: {error}") from None
+        raise Invalid(f"cannot split {text!r} into arguments: {error}") from None
 
 
 def _arguments(args: tuple[str, ...] | None, flags: Flags) -> tuple[str, ...] | None:
-    """`--args` of update is one string; create has the words after the image."""
+    """Return the container's arguments. Update takes them as one `--args` string; create takes them after the image."""
     if flags["arguments"]:
         return tuple(flags["arguments"])
     if flags["args"] is None:
@@ -407,7 +406,7 @@ def _hosts(hosts: tuple[str, ...], flags: Flags) -> tuple[str, ...]:
 
 
 def _files(refs: tuple[Any, ...], flags: Flags, kind: str) -> tuple[Any, ...]:
-    """References to secrets or configs: removed by the name of their source, replaced by target."""
+    """Apply the flags to secret or config references. A reference is removed by source name and replaced by target."""
     kept = tuple(ref for ref in refs if ref.source_name not in flags.removing(kind))
     added = values.references(flags.adding(kind), kind)
     targets = [ref.target for ref in added]
@@ -415,7 +414,8 @@ def _files(refs: tuple[Any, ...], flags: Flags, kind: str) -> tuple[Any, ...]:
 
 
 def _capabilities(spec: ContainerSpec, flags: Flags) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Adding what was dropped undoes the drop, and the other way round, as docker's update does."""
+    """Return the new (cap_add, cap_drop). As in `docker service update`, adding a dropped capability undoes the drop,
+    and vice versa."""
     if not flags["cap_add"] and not flags["cap_drop"]:
         return spec.cap_add, spec.cap_drop
     adding = [capabilities.spelled(name) for name in flags["cap_add"] or ()]
@@ -567,6 +567,6 @@ def _endpoint(endpoint: EndpointSpec, flags: Flags) -> EndpointSpec:
 
 
 def _target(text: str) -> tuple[int, str]:
-    """`--publish-rm 80`, `80/udp` or a whole port; the target port decides."""
+    """Parse a `--publish-rm` value (`80`, `80/udp` or a full port spec) into the target port and protocol to remove."""
     port = values.ports(text)[0]
     return port.target_port, port.protocol

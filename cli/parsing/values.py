@@ -1,8 +1,7 @@
-"""Words of the command line as values: sizes, mounts, ports, references; pure.
+"""Parsers for command-line values such as sizes, mounts, ports and references.
 
-The grammars are docker's own, so that a flag that works there works here. Errors are Invalid and repeat the
-word that could not be read.
-"""
+The grammars are Docker's, so a flag that works there works here. Errors are raised as Invalid and quote the offending
+value."""
 
 from __future__ import annotations
 
@@ -30,31 +29,33 @@ from pyswarm.specs import (
 
 
 def size(text: str) -> int:
-    """Bytes from `512m`, `1.5g`, `100`: units are powers of 1,024, as `docker run --memory` takes them."""
+    """Parse a size such as `512m`, `1.5g` or `100` into bytes. Units are powers of 1,024, as in `docker run
+    --memory`."""
     count = parse_size(text)
     if count is None:
-        raise Invalid(f"invalid size {text!r}: write a number with b, k, m, g or t, such as 512m")
+        raise Invalid(f"invalid size {text!r}: use a number with the unit b, k, m, g or t, such as 512m")
     return count
 
 
 def cpus(text: str) -> int:
-    """Billionths of a core from a decimal number of cores: `0.5`."""
+    """Parse a decimal number of CPUs, such as `0.5`, into nano-CPUs."""
     try:
         value = float(text)
     except ValueError:
         value = -1.0
     if not 0 <= value < 1e6:
-        raise Invalid(f"invalid number of CPUs {text!r}: write a decimal number such as 0.5")
+        raise Invalid(f"invalid number of CPUs {text!r}: use a decimal number such as 0.5")
     return round(value * 1_000_000_000)
 
 
 def pairs(entries: Sequence[str]) -> dict[str, str]:
-    """`key=value` words as a mapping; a bare key has the empty value. A later one wins."""
+    """Parse `key=value` entries into a mapping. A bare key gets an empty value, and a later entry wins."""
     return {key: value for key, _, value in (entry.partition("=") for entry in entries)}
 
 
 def environment(entries: Sequence[str], files: Sequence[str], environ: Mapping[str, str]) -> tuple[str, ...]:
-    """`--env` over `--env-file`: `NAME=value`; a bare NAME takes the caller's value, or is left out."""
+    """Merge `--env-file` and `--env` (which wins) into `NAME=value` entries. A bare NAME takes its value from
+    `environ`, or is omitted if unset."""
     lines = [line for path in files for line in _env_file(path)]
     found: dict[str, str] = {}
     for entry in (*lines, *entries):
@@ -78,7 +79,7 @@ def _env_file(path: str) -> list[str]:
 
 
 def _fields(text: str, what: str) -> list[tuple[str, str | None]]:
-    """One line of comma separated `key=value` or bare keys, quoted as CSV."""
+    """Split a CSV line of `key=value` pairs and bare keys."""
     rows = list(csv.reader([text]))
     if len(rows) != 1 or not rows[0]:
         raise Invalid(f"invalid {what}: {text!r}")
@@ -93,15 +94,15 @@ _TRUE, _FALSE = ("1", "t", "true"), ("0", "f", "false")
 
 
 def boolean(value: str | None, key: str) -> bool:
-    """Go's booleans; a bare key is true."""
+    """Parse a boolean as Go does. A bare key (None) is true."""
     text = "true" if value is None else value.lower()
     if text not in _TRUE and text not in _FALSE:
-        raise Invalid(f"invalid value for {key}: {value}: write true or false")
+        raise Invalid(f"invalid value for {key}: {value}: use true or false")
     return text in _TRUE
 
 
 def mount(text: str) -> Mount:
-    """`--mount type=volume,source=data,target=/data,readonly`, with every key that docker has."""
+    """Parse `--mount type=volume,source=data,target=/data,readonly`. All of Docker's keys are supported."""
     fields: dict[str, Any] = {"type": "volume", "bind_create_host_path": False}
     labels: dict[str, str] = {}
     options: dict[str, str] = {}
@@ -156,7 +157,7 @@ _MOUNT_TYPES = ("bind", "volume", "tmpfs", "image", "cluster", "npipe")
 def _recursive(value: str) -> str:
     if value not in ("enabled", "disabled", "writable", "readonly"):
         raise Invalid(
-            f"invalid value for bind-recursive: {value}: write enabled, disabled, writable or readonly"
+            f"invalid value for bind-recursive: {value}: use enabled, disabled, writable or readonly"
         )
     return value
 
@@ -165,7 +166,7 @@ def _octal(text: str, key: str) -> int:
     try:
         return int(text, 8)
     except ValueError:
-        raise Invalid(f"invalid value for {key}: {text}: write an octal mode such as 0400") from None
+        raise Invalid(f"invalid value for {key}: {text}: use an octal mode such as 0400") from None
 
 
 def _checked_mount(found: Mount, text: str, keys: set[str]) -> Mount:
@@ -189,7 +190,7 @@ def _checked_mount(found: Mount, text: str, keys: set[str]) -> Mount:
 
 
 def references(entries: Sequence[str], kind: str) -> tuple[FileReference, ...]:
-    """`--secret NAME` or `--secret source=NAME,target=FILE,uid=0,gid=0,mode=0444`; configs alike."""
+    """Parse `--secret NAME` or `--secret source=NAME,target=FILE,uid=0,gid=0,mode=0444`, and likewise `--config`."""
     found = tuple(_reference(entry, kind) for entry in entries)
     targets = [ref.target for ref in found]
     for target in targets:
@@ -224,7 +225,7 @@ def _reference(text: str, kind: str) -> FileReference:
 
 
 def network(text: str) -> NetworkAttachmentSpec:
-    """`--network NAME` or `--network name=NAME,alias=A,driver-opt=K=V,ip=ADDRESS`."""
+    """Parse `--network NAME` or `--network name=NAME,alias=A,driver-opt=K=V,ip=ADDRESS`."""
     fields = _fields(text, "network")
     if all(value is None for _, value in fields):
         return NetworkAttachmentSpec(target=text)
@@ -259,7 +260,7 @@ def network(text: str) -> NetworkAttachmentSpec:
 
 
 def ports(text: str) -> tuple[PortConfig, ...]:
-    """`--publish`: `8080:80`, `53:53/udp`, `80`, `8000-8002:80-82`, `127.0.0.1:8080:80`, or
+    """Parse `--publish`: `8080:80`, `53:53/udp`, `80`, `8000-8002:80-82`, `127.0.0.1:8080:80`, or
     `published=8080,target=80,protocol=tcp,mode=host`."""
     return _long_port(text) if "=" in text else _short_ports(text)
 
@@ -310,7 +311,7 @@ def _short_ports(text: str) -> tuple[PortConfig, ...]:
 def _port_range(value: str, text: str) -> list[int]:
     found = parse_port_range(value.strip())
     if found is None:
-        raise Invalid(f"invalid port {value!r} in {text!r}: write a number or a range such as 80-82")
+        raise Invalid(f"invalid port {value!r} in {text!r}: use a number or a range such as 80-82")
     first, last = found
     if not (0 < first <= last <= 65535):
         raise Invalid(f"invalid port {value!r} in {text!r}: ports are 1 to 65535")
@@ -333,7 +334,7 @@ def _paired(
 
 
 def preference(text: str) -> SpreadPreference:
-    """`--placement-pref spread=node.labels.zone`."""
+    """Parse `--placement-pref spread=node.labels.zone`."""
     strategy, separator, descriptor = text.partition("=")
     if not separator or not descriptor:
         raise Invalid(f'placement preference {text!r} must be of the format "<strategy>=<arg>"')
@@ -343,45 +344,45 @@ def preference(text: str) -> SpreadPreference:
 
 
 def generic_resources(entries: Sequence[str]) -> tuple[GenericResource, ...]:
-    """`--generic-resource gpu=2`: a service asks for a number of a kind."""
+    """Parse `--generic-resource gpu=2`, which requests a number of resources of one kind."""
     found: dict[str, GenericResource] = {}
     for entry in (part for text in entries for part in text.split(",")):
         kind, _, value = entry.partition("=")
         if not kind or not value.isdigit():
-            raise Invalid(f"invalid generic-resource request {entry!r}: write KIND=NUMBER")
+            raise Invalid(f"invalid generic-resource request {entry!r}: use KIND=NUMBER")
         found[kind] = GenericResource(kind=kind, value=int(value))
     return tuple(found.values())
 
 
 def ulimit(text: str) -> Ulimit:
-    """`--ulimit nofile=1024:2048`; one number sets both, -1 is unlimited."""
+    """Parse `--ulimit nofile=1024:2048`. A single number sets both limits, and -1 means unlimited."""
     name, separator, value = text.partition("=")
     soft, _, hard = value.partition(":")
     try:
         low, high = int(soft), int(hard or soft)
     except ValueError:
-        raise Invalid(f"invalid ulimit argument: {text}: write NAME=SOFT[:HARD]") from None
+        raise Invalid(f"invalid ulimit argument: {text}: use NAME=SOFT[:HARD]") from None
     if not separator or (high != -1 and (low > high or low == -1)):
         raise Invalid(f"invalid ulimit argument: {text}: soft limit must not exceed the hard limit")
     return Ulimit(name=name, soft=low, hard=high)
 
 
 def host(text: str) -> str:
-    """`--host name:address` as a line of /etc/hosts."""
+    """Convert `--host name:address` to a line of /etc/hosts."""
     name, separator, address = text.partition(":")
     if not separator or not name or not address:
         name, separator, address = text.partition("=")
     if not separator or not name or not address:
-        raise Invalid(f"bad format for add-host: {text!r}: write NAME:ADDRESS")
+        raise Invalid(f"bad format for add-host: {text!r}: use NAME:ADDRESS")
     return f"{address.strip('[]')} {name}"
 
 
 def filters(entries: Sequence[str]) -> list[tuple[str, str]]:
-    """`--filter key=value` words."""
+    """Parse `--filter key=value` entries."""
     found: list[tuple[str, str]] = []
     for entry in entries:
         key, separator, value = entry.partition("=")
         if not separator:
-            raise Invalid(f"invalid filter {entry!r}: write KEY=VALUE")
+            raise Invalid(f"invalid filter {entry!r}: use KEY=VALUE")
         found.append((key.strip().lower(), value.strip()))
     return found

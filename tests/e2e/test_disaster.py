@@ -102,7 +102,7 @@ def test_a_disk_that_became_read_only(swarm: LabCluster) -> None:
     os.sync()  # images are not synced when they are built: what is lost of them can be built again
     disks.break_down(swarm.first)
     written = write_until_refused(swarm, "error")
-    advice = "see the kernel's log (`dmesg`), repair the disk"
+    advice = "check the kernel log (`dmesg`), repair the disk"
     until(lambda: advice in write(swarm, "refused"), "the command line says what is the matter")
     assert containers_of(swarm.first) == before, "containers do not notice"
     swarm.first.kill()

@@ -88,7 +88,9 @@ def test_machines_join_by_token(swarm: LabCluster) -> None:
         assert machine.daemons() == ["supervisor", "agent"]
         refused = machine.exec("pyswarm", "node", "ls")
         assert refused.returncode == 1
-        assert f"this node is a worker: run this on a manager ({swarm.first.address})" in refused.stderr
+        assert (
+            f"this node is a worker: run this command on a manager ({swarm.first.address})" in refused.stderr
+        )
 
 
 def _tokens(swarm: LabCluster) -> dict[str, str]:

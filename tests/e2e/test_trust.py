@@ -282,7 +282,7 @@ def test_a_cluster_whose_root_has_ended_is_taken_back(tmp_path: Path) -> None:
         nodeconfig.write_private(config.certs / "ca.pem", ended.cert)
         nodeconfig.write_private(config.certs / "node.pem", pki.sign(ended, request, subject, now - 86_400))
         said = cluster.cli("init", "--force-new-cluster")
-        assert "join it anew" in said and pki.join_token(config.cert("ca.pem"), "")[:-1] in said
+        assert "join it again" in said and pki.join_token(config.cert("ca.pem"), "")[:-1] in said
         until(lambda: "Ready" in cluster.cli("node", "ls"), "the node is ready")
         assert [t.id for t in cluster.wait_running("work", 1)] == [task.id]
         cluster.cli("service", "scale", "work=2")

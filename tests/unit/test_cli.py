@@ -170,7 +170,7 @@ def test_help_lists_each_command_once(capsys: pytest.CaptureFixture[str]) -> Non
         (["ps", "--filter", "status=odd"], 1, "invalid filter 'status=odd'"),
         (["context", "use", "nope"], 1, "context not found"),
         (["context", "rm", "default"], 1, "cannot be removed"),
-        (["--host", "tcp://10.0.0.1:2378", "service", "ls"], 1, "needs a client certificate"),
+        (["--host", "tcp://10.0.0.1:2378", "service", "ls"], 1, "requires a client certificate"),
         (["--host", "ftp://x", "service", "ls"], 1, "invalid host"),
         (["--host", "unix:///nonexistent", "service", "ls"], 1, "cannot connect to the pyswarm manager"),
         (["logs", "--tail", "some", "x"], 1, "No such task or service: x"),
@@ -463,7 +463,7 @@ def test_logs(swarm: CliManager) -> None:
     assert result.stderr == "web.1.tttttttttttt@alpha    | two\nwarning: node beta10 did not answer\n"
     assert swarm("logs", "--raw", "web").stdout == "one\n"
     assert swarm("logs", "--tail", "1", "web").stdout == ""
-    assert "write a number or all" in swarm("logs", "--tail", "x", "web", code=1).stderr
+    assert 'use a number or "all"' in swarm("logs", "--tail", "x", "web", code=1).stderr
 
 
 def test_exec(swarm: CliManager) -> None:
@@ -674,7 +674,7 @@ def test_credentials_in_dockers_file(home: Path) -> None:
     assert decoded == {"username": "hub", "password": "s", "serveraddress": HUB}
     assert credentials.erase("docker.io") and not credentials.erase("docker.io")
     (place / "config.json").write_text("[")
-    with pytest.raises(Invalid, match="cannot read docker's configuration"):
+    with pytest.raises(Invalid, match="cannot read the Docker configuration"):
         credentials.find("x")
 
 
@@ -815,7 +815,7 @@ def test_logs_of_several_and_of_what_matches(swarm: CliManager) -> None:
     assert swarm("logs", "--raw", "--all").stdout == "GET /one\nPOST /two\n"
     swarm.played.logs = [LogMessage(data=each) for each in (b"INFO a\n", b"b\n", b'{"level":"error"}\n')]
     assert swarm("logs", "--raw", "--level", "WARNING", "web").stdout == '{"level":"error"}\n'
-    assert "name services" in swarm("logs", code=2).stderr
+    assert "specify services" in swarm("logs", code=2).stderr
     assert "invalid value for --grep" in swarm("logs", "--grep", "(", "web", code=1).stderr
     assert "(did you mean web?)" in swarm("service", "ps", "wbe", code=1).stderr
 

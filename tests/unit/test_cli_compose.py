@@ -155,9 +155,7 @@ def test_two_containers_cannot_have_one_port(project: Project, specs: StackSpecs
     compose_local.check_ports(local)
     assert local.services[0].update is not None
     assert local.services[0].update.order == "stop-first"
-    with pytest.raises(
-        Invalid, match=r"services\.db: 2 containers cannot all have port 5432/tcp of the node"
-    ):
+    with pytest.raises(Invalid, match=r"services\.db: 2 containers cannot all bind host port 5432/tcp"):
         compose_local.check_ports(compose_local.scaled(local, {"db": 2}))
 
 
@@ -393,7 +391,7 @@ def test_what_a_container_sends_stays_where_it_is_meant(tmp_path: Path) -> None:
         {"x": "../../etc"},
     )
     for entries in evil:
-        with pytest.raises(Invalid, match="refused what the container sent"):
+        with pytest.raises(Invalid, match="rejected the archive from the container"):
             compose_copy.extract(_tar(entries), "x", place)
     assert not (tmp_path / "out").exists()
     with pytest.raises(Invalid, match="no such directory"):
@@ -587,7 +585,7 @@ def test_projects_are_known_by_name_without_their_files(swarm: CliManager, tmp_p
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
-        (["commit"], "compose commit is not supported: images are made by"),
+        (["commit"], "compose commit is not supported: images are created only by"),
         (["attach", "web"], 'service "web" is not running'),
         (["--all-resources", "ps"], "--all-resources is not supported"),
         (["--compatibility", "ps"], "--compatibility is not supported"),

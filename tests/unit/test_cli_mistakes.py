@@ -41,7 +41,7 @@ MISTAKES = [
     ("service ls --format {{.Nme}}", "can't evaluate field Nme", ".Name"),
     ("service rollback web", "no previous version", "go back to"),
     ("node update --availability drained alpha", "'drained' is not one of", "'drain'"),
-    ("secret create password", "nothing came on standard input", "name a file"),
+    ("secret create password", "standard input is empty", "specify a file"),
     ("restart web", "a container belongs to its service", "pyswarm service update --force"),
     ("node drain alpha", "No such command 'drain'", "'update --availability drain'"),
     ("service restart web", "No such command 'restart'", "'update --force'"),

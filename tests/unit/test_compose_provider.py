@@ -76,10 +76,10 @@ async def test_what_a_provider_sets_reaches_its_dependents(
     ("line", "text"),
     [
         ('{"type":"error","message":"no quota"}', "provider cloud: no quota"),
-        ("hello", "printed what is no message: 'hello"),
+        ("hello", "printed an invalid message: 'hello"),
         ('{"type":"setenv","message":"=x"}', "it must be NAME=value"),
         ('{"type":"dance"}', "unknown message type 'dance'"),
-        ("[1]", "printed what is no message"),
+        ("[1]", "printed an invalid message"),
     ],
 )
 async def test_what_goes_wrong_is_said(project: Project, cloud: Path, line: str, text: str) -> None:
@@ -91,7 +91,7 @@ async def test_what_goes_wrong_is_said(project: Project, cloud: Path, line: str,
 
 async def test_a_program_that_fails_or_is_not_there(project: Project, cloud: Path) -> None:
     cloud.write_text("#!/bin/sh\nexit 3\n")
-    with pytest.raises(ProviderFailed, match="ended with exit code 3"):
+    with pytest.raises(ProviderFailed, match="exited with code 3"):
         await up(project, "data-base")
     cloud.unlink()
     with pytest.raises(NotFound, match="install docker-cloud in"):

@@ -257,7 +257,7 @@ def test_progress_counts_certificates_then_roots(cluster: Cluster, rotating: Clu
     assert f"desired root digest: {pki.root_digest(new)}" in text
     assert "1/3 nodes" in text and "0/3 nodes" in text
     assert "waiting for c, which is down" in text
-    assert "still to follow: b\n" in text + "\n"
+    assert "not rotated yet: b\n" in text + "\n"
     store = replace(
         node("m", new, both), description=replace(node("m", new, both).description, store_roots=old)
     )
