@@ -86,10 +86,23 @@ class App:
         try:
             return Client.local(self.socket, at_once=at_once)
         except Unavailable:
-            words = self._explain_no_manager()
-            if not words:
+            reason = self._explain_no_manager() or self._suggest_context()
+            if not reason:
                 raise
-            raise Unavailable(words) from None
+            raise Unavailable(reason) from None
+
+    def _suggest_context(self) -> str:
+        """Return an error that points to `context use` if this user has stored contexts, and "" otherwise."""
+        from cli import context_store
+
+        stored = context_store.names()[1:]
+        if not stored:
+            return ""
+        return (
+            f"cannot connect to the pyswarm manager at unix://{self.socket}: the current context is "
+            f'"{context_store.DEFAULT}", which is this machine. To use a remote cluster, run '
+            f"`pyswarm context use {stored[0] if len(stored) == 1 else '|'.join(stored)}`"
+        )
 
     def _explain_no_manager(self) -> str:
         """Explain why no manager answers on this machine: the node is a worker, was removed, or its manager is not

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -32,13 +32,14 @@ from cli.removal import until_gone
 from pyswarm.api import DeployRequest
 from pyswarm.api.node_commands import BuildImage, build_secret
 from pyswarm.docker import human
+from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.specs import STACK_LABEL
 from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs
-    from compose.plan import StackPlan
+    from compose.deployment import Planned
     from pyswarm.client import Client
 
 STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
@@ -75,14 +76,25 @@ def _each_file(context: click.Context, parameter: click.Parameter, given: Sequen
     return tuple(files)
 
 
-files_option = click.option(
-    "-c",
-    "--compose-file",
-    "files",
-    multiple=True,
-    callback=_each_file,
-    metavar="FILE",
-    help="Compose file, or - for stdin.",
+def _reject_compose_flag(context: click.Context, parameter: click.Parameter, given: str | None) -> None:
+    """Point users who type the `-f` of `docker compose` to `-c`."""
+    if given is not None:
+        raise click.UsageError(f"{context.command_path} has no option -f or --file: use -c {given}")
+
+
+files_option = option_set(
+    click.option(
+        "-c",
+        "--compose-file",
+        "files",
+        multiple=True,
+        callback=_each_file,
+        metavar="FILE",
+        help="Compose file, or - for stdin.",
+    ),
+    click.option(
+        "-f", "--file", hidden=True, expose_value=False, is_eager=True, callback=_reject_compose_flag
+    ),
 )
 
 
@@ -160,9 +172,12 @@ def deploy(
 
     async def work(client: Client) -> None:
         if dry_run:
-            await _show_plan(client, specs, prune, "text", False)
-            return
+            found = await _show_plan(client, specs, prune, "text", False)
+            if found.refused:
+                click.get_current_context().exit(1)
         await deployment.check(client, request, specs.external_volumes)
+        if dry_run:
+            return
         if not options.get("quiet"):
             warn(await _summary(client, specs, prune))
         if not no_build:
@@ -270,45 +285,45 @@ def plan(
     specs = specs_of(name, Sources.of(options))
 
     async def work(client: Client) -> bool:
-        return await _show_plan(client, specs, prune, format, unchanged)
+        return (await _show_plan(client, specs, prune, format, unchanged)).plan.empty
 
     empty = current_app().run(work)
     if detailed_exitcode and not empty:
         click.get_current_context().exit(3)
 
 
-async def _show_plan(client: Client, specs: StackSpecs, prune: bool, format: str, unchanged: bool) -> bool:
-    """Print the plan; whether there is nothing to do."""
+async def _show_plan(client: Client, specs: StackSpecs, prune: bool, format: str, unchanged: bool) -> Planned:
+    """Print the plan and the managers' warnings, and return both."""
     from compose import plan as planning
 
-    found = await _planned(client, specs, prune, warn)
+    found = await _planned(client, specs, prune)
+    for warning in found.warnings:
+        warn(f"warning: {warning}")
     render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}
-    text = render[format](found) if format in render else planning.render_text(found, unchanged=unchanged)
+    text = (
+        render[format](found.plan)
+        if format in render
+        else planning.render_text(found.plan, unchanged=unchanged)
+    )
     click.echo(text.rstrip("\n"))
-    return found.empty
+    return found
 
 
 async def _summary(client: Client, specs: StackSpecs, prune: bool) -> str:
     """Return a one-line summary of the plan, such as `shop: 3 to create`."""
     from compose.plan import render_text
 
-    return render_text(await _planned(client, specs, prune)).rstrip("\n").rpartition("\n")[2]
+    return render_text((await _planned(client, specs, prune)).plan).rstrip("\n").rpartition("\n")[2]
 
 
-async def _planned(
-    client: Client, specs: StackSpecs, prune: bool, tell: Callable[[str], None] | None = None
-) -> StackPlan:
-    """What the deploy would change. Raises Invalid for services that wait for each other. What the managers
-    would refuse is a warning; `tell` hears what else they have to say."""
+async def _planned(client: Client, specs: StackSpecs, prune: bool) -> Planned:
+    """Plan the deploy, and warn if the managers would refuse it. Raises Invalid for a dependency cycle."""
     from compose.deployment import planned
 
     found = await planned(client, specs, prune)
     if found.refused:
         warn(f"warning: a deploy would be refused: {found.refused}")
-    if tell is not None:
-        for text in found.warnings:
-            tell(f"warning: {text}")
-    return found.plan
+    return found
 
 
 @stack.command()
@@ -338,6 +353,12 @@ def config(format: str, skip_interpolation: bool, **options: Any) -> None:
 # ------------------------------------------------------------------------------------------- looking
 
 
+async def _suggestion(client: Client, name: str) -> str:
+    """Return ` (did you mean shop?)` if another stack has a similar name, and "" otherwise."""
+    stacks = {each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])}
+    return did_you_mean(name, sorted(stacks - {name}))
+
+
 @stack.command("ls")
 @format_option
 @quiet_option("Only display stack names.")
@@ -365,7 +386,9 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
     """List the services in the stack."""
     found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
     if not found:
-        warn(f"Nothing found in stack: {name}")  # not an error in Docker, except for `stack ps`
+        warn(
+            f"Nothing found in stack: {name}{await _suggestion(client, name)}"
+        )  # not an error in Docker, except for `stack ps`
         return
     if filters:
         matching = {each.id for each in await client.services(values.filters(filters))}
@@ -387,7 +410,7 @@ async def ps(
     label = [("label", f"{STACK_LABEL}={name}")]
     tasks = await client.tasks(label)
     if not tasks and not await client.services(label):
-        raise NotFound(f"nothing found in stack: {name}")
+        raise NotFound(f"nothing found in stack: {name}{await _suggestion(client, name)}")
     if filters:
         matching = {each.id for each in await client.tasks(values.filters(filters))}
         tasks = tuple(each for each in tasks if each.id in matching)
@@ -411,7 +434,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         try:
             answer = await client.remove_stack(name)
         except NotFound:
-            warn(f"Nothing found in stack: {name}")
+            warn(f"Nothing found in stack: {name}{await _suggestion(client, name)}")
             continue
         for action in answer.actions:
             click.echo(action_line(replace(action, action="remove")))

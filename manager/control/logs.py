@@ -90,7 +90,9 @@ class Source:
                     elif answer.reply is not None and answer.reply.kind == "error":
                         yield LogMessage(node_id=node_id, warning=answer.reply.text)
                 if conversation.lost:
-                    yield LogMessage(node_id=node_id, warning=f"the connection to node {node_id} broke off")
+                    yield LogMessage(
+                        node_id=node_id, warning=f"the connection to node {conversation.node_name} was lost"
+                    )
         except PyswarmError as error:
             names = ", ".join(sorted(task.name for task in tasks))
             yield LogMessage(node_id=node_id, warning=f"no logs of {names}: {error}")

@@ -464,7 +464,7 @@ class Control:
                     yield answer.exec
                     if answer.exec.kind == "exit":
                         return
-            raise Unavailable(f"the connection to node {task.node_id} broke off")
+            raise Unavailable(f"the connection to node {conversation.node_name} was lost")
 
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
         first = await anext(messages, None)
@@ -480,7 +480,7 @@ class Control:
                     yield await self._shown(first.verb, reply, peer)
                     if reply.kind in ("result", "error"):
                         return
-            raise Unavailable(f"the connection to node {node_id} broke off")
+            raise Unavailable(f"the connection to node {conversation.node_name} was lost")
 
     async def _shown(self, verb: str, reply: NodeReply, peer: Peer) -> NodeReply:
         if verb not in command_permissions.SHOWN or reply.kind != "result":

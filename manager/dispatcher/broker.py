@@ -34,10 +34,11 @@ R = TypeVar("R")
 class Conversation:
     """One demand and its answer. Closing it ends both ends' streams."""
 
-    def __init__(self, demand: Demand, node_id: str, depth: int = QUEUE) -> None:
-        """`depth` messages are held per direction."""
+    def __init__(self, demand: Demand, node_id: str, node_name: str, depth: int = QUEUE) -> None:
+        """`node_name` is used in errors. `depth` messages are buffered per direction."""
         self.demand = demand
         self.node_id = node_id
+        self.node_name = node_name
         self.answered = asyncio.Event()
         self._answers: asyncio.Queue[AnswerMessage | None] = asyncio.Queue(depth)
         self._inputs: asyncio.Queue[AnswerInput | None] = asyncio.Queue(depth)
@@ -63,9 +64,9 @@ class Conversation:
             async with asyncio.timeout(ANSWER_TIMEOUT):
                 await self._first(self.answered.wait())
         if self.lost and not self.answered.is_set():
-            raise Unavailable(f"node {self.node_id} has lost its connection")
+            raise Unavailable(f"node {self.node_name} has lost its connection")
         if not self.answered.is_set():
-            raise Unavailable(f"node {self.node_id} did not answer in {ANSWER_TIMEOUT:.0f} s")
+            raise Unavailable(f"node {self.node_name} did not answer in {ANSWER_TIMEOUT:.0f} s")
         while (message := await self._get(self._answers)) is not None:
             yield message
 
@@ -116,6 +117,8 @@ class LogBroker:
         self._arrival = asyncio.Event()
         self.registered: Callable[[str], bool] = lambda node_id: False
         """Whether a node has a session, so that it will listen in a moment (set by the dispatcher)."""
+        self.name_of: Callable[[str], str] = lambda node_id: node_id
+        """Returns the name by which errors refer to a node (set by the dispatcher)."""
         self._conversations: dict[str, Conversation] = {}
 
     def connected(self, node_id: str) -> bool:
@@ -153,7 +156,7 @@ class LogBroker:
         held per direction before the faster end waits."""
         listener = await self._listener(node_id)
         demand = replace(demand, id=self._ids.new_id())
-        conversation = Conversation(demand, node_id, depth)
+        conversation = Conversation(demand, node_id, self.name_of(node_id), depth)
         self._conversations[demand.id] = conversation
         listener.put_nowait(demand)
         try:
@@ -169,7 +172,7 @@ class LogBroker:
                     await self._arrival.wait()
         listener = self._listeners.get(node_id)
         if listener is None:
-            raise Unavailable(f"node {node_id} is not connected")
+            raise Unavailable(f"node {self.name_of(node_id)} is not connected")
         return listener
 
     async def answer(

@@ -157,6 +157,12 @@ class Dispatcher:
         self._draining = ConnectionDraining()
         controller.observe(self._observe)
         broker.registered = self._sessions.__contains__
+        broker.name_of = self._node_name
+
+    def _node_name(self, node_id: str) -> str:
+        """Return the node's hostname, or its id if the hostname is unknown."""
+        node = self._controller.state.view.get(Node, node_id)
+        return (node.description.hostname if node is not None else "") or node_id
 
     # ------------------------------------------------------------------------------ sessions
 

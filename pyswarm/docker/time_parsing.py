@@ -47,7 +47,13 @@ def moment(text: str, now: float) -> float:
         return float(text)
     if re.match(r"\d{4}-\d\d", text):
         return parse_rfc3339(text)
-    return now - duration(text)
+    try:
+        return now - duration(text)
+    except Invalid:
+        raise Invalid(
+            f"invalid time {text!r}: use a duration such as 42m or 24h, a date or timestamp such as 2026-01-02 or "
+            "2026-01-02T15:04:05Z, or Unix seconds"
+        ) from None
 
 
 def parse_rfc3339(text: str, where: str = "time") -> float:

@@ -384,6 +384,19 @@ secrets: {password: {file: ./password}}
 """
 
 
+@pytest.mark.parametrize("kind", ["network", "volume"])
+def test_a_dry_run_fails_if_the_deploy_would(swarm: CliManager, tmp_path: Path, kind: str) -> None:
+    file = tmp_path / "compose.yml"
+    used = "absent:/data" if kind == "volume" else "absent"
+    file.write_text(
+        f"services: {{web: {{image: nginx, {kind}s: ['{used}']}}}}\n{kind}s: {{absent: {{external: true}}}}"
+    )
+    assert "absent" in swarm("stack", "deploy", "-d", "-c", str(file), "shop", code=1).stderr
+    result = swarm("stack", "deploy", "--dry-run", "-c", str(file), "shop", code=1)
+    assert "absent" in result.stderr
+    assert "shop_web" in result.stdout
+
+
 def test_life_of_a_stack(swarm: CliManager, tmp_path: Path) -> None:
     file = tmp_path / "compose.yml"
     file.write_text(COMPOSE)
@@ -399,6 +412,7 @@ def test_life_of_a_stack(swarm: CliManager, tmp_path: Path) -> None:
         "Creating service shop_web",
     ]
     assert swarm("stack", "deploy", "-d", "-c", str(file), "shop").stdout == "Stack shop is up to date\n"
+    assert swarm("stack", "rm", "shpo").stderr == "Nothing found in stack: shpo (did you mean shop?)\n"
     assert "nothing to do" in swarm("stack", "plan", "-c", str(file), "shop").stdout
     assert swarm("stack", "ls").stdout == "NAME      SERVICES\nshop      1\n"
     assert swarm("stack", "services", "shop", "--format", "{{.Name}}").stdout == "shop_web\n"

@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from cli import context_store
+from cli.app import App
+from pyswarm.errors import Unavailable
 from tests.unit.cli_manager import CliManager
 from tests.unit.docker_engine import world
 
@@ -47,6 +50,8 @@ MISTAKES = [
     ("service restart web", "No such command 'restart'", "'update --force'"),
     ("why wbe", "No such service", "did you mean web?"),
     ("stack deploy typo.yml shop", "typo.yml is a file", "-c typo.yml STACK"),
+    ("stack deploy -f typo.yml shop", "has no option -f", "use -c typo.yml"),
+    ("logs --since yesterday web", "invalid time 'yesterday'", "2026-01-02T15:04:05Z"),
     ("context use office", "context not found", "pyswarm context ls"),
 ]
 
@@ -69,3 +74,18 @@ def test_the_answer_names_the_cause_and_a_way_out(
     assert cause in result.stderr
     assert way in result.stderr
     assert "Traceback" not in result.stderr
+
+
+def test_without_a_local_manager_a_stored_context_is_suggested(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYSWARM_CONFIG", str(tmp_path / "config"))
+    monkeypatch.delenv("PYSWARM_CONTEXT", raising=False)
+    app = App(state_dir=tmp_path, run_dir=tmp_path)
+    with pytest.raises(Unavailable, match="pyswarm init"):
+        app.client()
+    context_store.create(
+        context_store.Stored(context_store.Context("office", "tcp://office:2378"), b"", b"", b"")
+    )
+    with pytest.raises(Unavailable, match="pyswarm context use office"):
+        app.client()

@@ -17,6 +17,7 @@ from manager.dispatcher.records import merged
 from manager.dispatcher.service import LONE_PERIOD
 from pyswarm.api import (
     AssignmentsRequest,
+    Demand,
     Empty,
     HeartbeatRequest,
     ListenRequest,
@@ -88,6 +89,15 @@ async def test_a_node_that_was_removed_is_turned_away_and_leaves_nothing() -> No
         with pytest.raises(PermissionDenied, match="removed from its cluster"):
             await register(leader, "gone")
         assert not leader.broker.registered("gone")
+
+
+async def test_errors_name_a_disconnected_node_by_its_hostname() -> None:
+    absent = node("n1")
+    absent = replace(absent, description=replace(absent.description, hostname="alpha"))
+    async with leading(objects=[absent]) as leader:
+        with pytest.raises(Unavailable, match="node alpha is not connected"):
+            async with leader.broker.ask("n1", Demand(id="")):
+                pass
 
 
 async def test_a_new_session_ends_the_former_one() -> None:
