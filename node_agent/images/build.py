@@ -3,29 +3,47 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+import resource
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.references import parse
 
 _CAPABILITIES = ("CAP_AUDIT_WRITE", "CAP_MKNOD", "CAP_NET_RAW")
-"""Those that docker gives to a step and buildah does not."""
+"""The capabilities that Docker gives to a step and buildah does not."""
 _RESOLVER = ("--dns=127.0.0.11", "--dns-option=ndots:0")
-"""Who answers for names in the network of a container."""
+"""The DNS server in a container's network namespace."""
+_HIGHEST_ULIMIT = 1_048_576
 LIMITS = (
     *("cgroup-parent", "cpu-period", "cpu-quota", "cpu-shares", "cpuset-cpus", "cpuset-mems"),
     *("memory", "memory-swap", "security-opt"),
 )
 
 
+def default_ulimits() -> Mapping[str, int]:
+    """Return the limits of open files and processes for steps, capped at this process's hard limits.
+
+    Unless it is given these limits, buildah 1.39 raises both to 1048576, which fails without CAP_SYS_RESOURCE. buildah
+    1.28 lowers its own limit of processes to the kernel's pid_max, so a step cannot have more than that."""
+    processes = min(int(Path("/proc/sys/kernel/pid_max").read_text()), _HIGHEST_ULIMIT)
+    return {
+        "nofile": _capped(resource.RLIMIT_NOFILE, _HIGHEST_ULIMIT),
+        "nproc": _capped(resource.RLIMIT_NPROC, processes),
+    }
+
+
+def _capped(kind: int, wanted: int) -> int:
+    hard = resource.getrlimit(kind)[1]
+    return wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
+
+
 def _isolation(request: BuildImage) -> Sequence[str]:
-    """Steps run in a chroot, the cheapest; limits, a network or a /dev/shm of their own need an OCI runtime."""
+    """Steps run under runc with their own PID and IPC namespaces, by default on the node's network."""
     own = request.network.startswith("ns:")
     if not own and request.network not in ("", "default", "host", "none"):
         raise Invalid(f"build.network: {request.network!r} is not supported: use host, default or none")
-    if not own and request.network != "none" and not request.shm_size and not request.limits:
-        return ("--isolation=chroot",)
     network = request.network if own or request.network == "none" else "host"
     names = _RESOLVER if own else ()
     shm = [f"--shm-size={request.shm_size}"] if request.shm_size else []
@@ -41,8 +59,8 @@ def _isolation(request: BuildImage) -> Sequence[str]:
 
 
 def _host(entry: str) -> str:
-    """`name=address` or `name:address` as buildah takes it. Steps are on the node's own network, so the way to the host
-    (`host-gateway`) is the loopback interface."""
+    """Convert `name=address` or `name:address` for buildah. Steps are on the node's network, so `host-gateway` is the
+    loopback address."""
     name, _, address = re.split("([=:])", entry, maxsplit=1) if re.search("[=:]", entry) else (entry, "", "")
     if not name or not address:
         raise Invalid(f"build.extra_hosts: {entry!r} is not name=address")
@@ -50,7 +68,7 @@ def _host(entry: str) -> str:
 
 
 def _cache_repository(entry: str) -> str:
-    """The repository that a cache_from or cache_to entry names; "" for caches that are no registry."""
+    """Return the repository of a cache_from or cache_to entry; "" for a cache that is not in a registry."""
     if "=" not in entry:
         return parse(entry).repository
     pairs = (part.partition("=") for part in entry.split(","))
@@ -58,17 +76,13 @@ def _cache_repository(entry: str) -> str:
     return parse(fields["ref"]).repository if fields.get("type") == "registry" and "ref" in fields else ""
 
 
-def build_flags(request: BuildImage) -> Sequence[str]:
-    """buildah's flags for a request. Pure."""
-    # What a failed step leaves behind would hold its image for ever.
+def build_flags(request: BuildImage, ulimits: Mapping[str, int]) -> Sequence[str]:
+    """Return buildah's flags for a request. `ulimits` apply unless the request sets them. Pure."""
+    # Without --force-rm the container of a failed step would keep its image from ever being removed.
     flags: list[str] = ["--layers", *_isolation(request), "--identity-label=false", "--force-rm"]
     flags += ["--cap-add=all"] if request.privileged else [f"--cap-add={','.join(_CAPABILITIES)}"]
-    if len(request.platforms) > 1:
-        flags += [f"--platform={','.join(request.platforms)}"]
-        flags += [f"--manifest={parse(tag).made_name}" for tag in request.tags[:1]]
-    else:
-        flags += [f"--platform={platform}" for platform in request.platforms]
-        flags += [f"--tag={parse(tag).made_name}" for tag in request.tags]
+    flags += [f"--platform={platform}" for platform in request.platforms]
+    flags += [f"--tag={parse(tag).made_name}" for tag in request.tags]
     flags += [f"--build-arg={name}={value}" for name, value in sorted(request.args.items())]
     flags += [f"--label={name}={value}" for name, value in sorted(request.labels.items())]
     flags += [f"--target={request.target}"] if request.target else []
@@ -79,7 +93,9 @@ def build_flags(request: BuildImage) -> Sequence[str]:
     flags += [
         f"--build-context={name}={value}" for name, value in sorted(request.additional_contexts.items())
     ]
+    given = {entry.partition("=")[0] for entry in request.ulimits}
+    flags += [f"--ulimit={name}={value}:{value}" for name, value in ulimits.items() if name not in given]
     flags += [f"--ulimit={entry}" for entry in request.ulimits]
     flags += ["--no-cache"] if request.no_cache else []
-    flags += ["--pull=always"] if request.pull else ["--pull=false"]
+    flags += ["--pull=always" if request.pull else "--pull=missing"]
     return flags

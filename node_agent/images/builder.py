@@ -15,7 +15,7 @@ from pathlib import Path
 
 from node_agent.images import dockerfile
 from node_agent.images.auth import auths_file
-from node_agent.images.build import build_flags
+from node_agent.images.build import build_flags, default_ulimits
 from node_agent.images.build_inputs import BuildInputs
 from node_agent.images.library import Library
 from node_agent.images.program import Progress
@@ -84,6 +84,11 @@ class Builder:
     async def build(self, request: BuildImage, progress: Progress) -> str:
         """Build an image from a Dockerfile; returns its id. Every line that buildah prints goes to `progress`. Raises
         Invalid with the step that failed."""
+        if len(request.platforms) > 1:
+            raise Invalid(
+                f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
+                "build one image per platform, each with its own tag"
+            )
         text, made = _dockerfile(request), dockerfile.Written("", {}, {})
         if text is not None:
             dockerfile.check(text)
@@ -107,7 +112,7 @@ class Builder:
                 "build",
                 "--format=docker",
                 f"--iidfile={id_file}",
-                *build_flags(request),
+                *build_flags(request, default_ulimits()),
                 *_secrets(request, private),
             ]
             if request.auths:
@@ -118,8 +123,6 @@ class Builder:
                 argv.append(f"--file={request.dockerfile}")
             await self._run(argv, request, made, progress, environment)
             await self._names.given(*(parse(tag).made_name for tag in request.tags))
-            if len(request.platforms) > 1:
-                return ""
             return id_file.read_text().strip().removeprefix("sha256:")
 
     async def _run(

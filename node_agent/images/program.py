@@ -7,6 +7,7 @@ import os
 import pty
 import re
 import shutil
+import signal
 import tempfile
 import termios
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -23,6 +24,7 @@ _CONTROL = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 _WIDTH = 200
 """Columns of the terminal that progress bars are drawn on."""
 _ERROR = "Error: "
+_STOP_TIMEOUT = 10.0
 _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 
 
@@ -128,9 +130,7 @@ class Buildah:
                 )
                 code = await process.wait()
             except BaseException:
-                with suppress(ProcessLookupError):
-                    process.kill()
-                await process.wait()
+                await _stop(process)
                 raise
         if code != 0:
             raise _failure(command, code, complaints)
@@ -140,6 +140,31 @@ class Buildah:
         """`run` a command that prints an image's id last; returns that."""
         output = await self.run(command, *arguments)
         return output.strip().splitlines()[-1].removeprefix("sha256:")
+
+
+async def _stop(process: asyncio.subprocess.Process) -> None:
+    """Stop buildah. A running step would outlive it, so the step is killed first; buildah then cleans up and exits."""
+    try:
+        if process.returncode is None and _kill_steps(process.pid):
+            with suppress(TimeoutError):
+                await asyncio.wait_for(process.wait(), _STOP_TIMEOUT)
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+    await process.wait()
+
+
+def _kill_steps(pid: int) -> bool:
+    """Kill the descendants of a process that are in another PID namespace. Returns whether there were any."""
+    killed = False
+    with suppress(OSError):  # the process has exited
+        if Path(f"/proc/{pid}/ns/pid").readlink() != Path("/proc/self/ns/pid").readlink():
+            os.kill(pid, signal.SIGKILL)
+            return True
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            for child in (thread / "children").read_text().split():
+                killed |= _kill_steps(int(child))
+    return killed
 
 
 class _Terminal(asyncio.Protocol):
@@ -222,6 +247,7 @@ def _failure(command: str, code: int, complaints: Sequence[str]) -> PyswarmError
     text = " ".join(line.strip().removeprefix(_ERROR) for line in told if line.strip())
     text = re.sub(r"^1 error occurred:\s*\* ", "", text)
     text = re.sub(r"^initializing source \S+: ", "", text)
+    text = text.replace("while running runtime: ", "")
     return Invalid(text or f"buildah {command} failed with exit code {code}")
 
 

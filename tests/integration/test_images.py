@@ -7,6 +7,8 @@ import json
 import os
 import tarfile
 import time
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +23,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
 from pyswarm.host import tmpfs
 from pyswarm.images import registries
+from tests.e2e.cluster import until
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, LocalRegistry, built
 
@@ -358,20 +361,42 @@ async def test_missing_buildah(lab: Lab, images: Images, monkeypatch: pytest.Mon
         await images.ensure("127.0.0.1:1/x", "", "")
 
 
-async def test_a_cancelled_build_ends_its_process(lab: Lab, images: Images) -> None:
-    started = asyncio.Event()
+async def test_a_cancelled_build_ends_its_step(lab: Lab, images: Images) -> None:
+    running, seconds = asyncio.Event(), f"{os.getpid()}000"
     request = BuildImage(
         context=str(lab.context),
-        dockerfile_inline="FROM scratch\nCOPY busybox /bin/busybox\nCOPY busybox /bin/sh\n"
-        'RUN ["/bin/busybox", "sleep", "30"]\n',
+        dockerfile_inline=f"FROM scratch\nCOPY busybox /bin/sh\nRUN echo pid $$; sleep {seconds}; true\n",
     )
-    task = asyncio.create_task(images.build(request, lambda line: started.set() if "sleep" in line else None))
-    async with asyncio.timeout(20):
-        await started.wait()
-        task.cancel()
-        with pytest.raises(asyncio.CancelledError):
-            await task
+    task = asyncio.create_task(images.build(request, lambda line: running.set() if line == "pid 1" else None))
+    await asyncio.wait_for(running.wait(), 60)
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    await asyncio.to_thread(until, lambda: not _is_running(f"sleep {seconds}"), "the step has ended", 30)
     assert not list(Path(lab.paths.state / "images-tmp").glob("build-*"))
+
+
+def _is_running(command: str) -> bool:
+    for path in Path("/proc").glob("[0-9]*/cmdline"):
+        with suppress(OSError):
+            if command.encode() in path.read_bytes():
+                return True
+    return False
+
+
+async def test_a_base_image_is_pulled_when_it_is_missing(
+    lab: Lab, images: Images, registry: LocalRegistry
+) -> None:
+    name = f"{registry.address}/base:1"
+    await built(lab, images, name)
+    await images.push(name)
+    await images.remove(name)
+    request = BuildImage(
+        context=str(lab.context), dockerfile_inline=f"FROM {name}\nRUN test -e /data/greeting\n"
+    )
+    assert await images.build(request, lambda line: None)
+    with pytest.raises(Invalid, match="cannot build for several platforms at once"):
+        await images.build(replace(request, platforms=("linux/amd64", "linux/arm64")), lambda line: None)
 
 
 async def test_one_name_means_one_image(lab: Lab, images: Images) -> None:

@@ -144,10 +144,11 @@ def test_build_flags() -> None:
         ulimits=("nofile=1:2",),
         privileged=True,
     )
-    flags = build_flags(request)
+    flags = build_flags(request, {"nofile": 9, "nproc": 7})
     assert flags == [
         "--layers",
-        "--isolation=chroot",
+        "--isolation=oci",
+        "--network=host",
         "--identity-label=false",
         "--force-rm",
         "--cap-add=all",
@@ -166,19 +167,19 @@ def test_build_flags() -> None:
         "--add-host=d:127.0.0.1",
         "--ssh=default",
         "--build-context=base=docker-image://alpine",
+        "--ulimit=nproc=7:7",
         "--ulimit=nofile=1:2",
         "--no-cache",
         "--pull=always",
     ]
-    several = build_flags(BuildImage(context=".", tags=("a",), platforms=("linux/amd64", "linux/arm64")))
-    assert several[5:7] == ["--platform=linux/amd64,linux/arm64", "--manifest=localhost/a:latest"]
+    assert build_flags(BuildImage(context="."), {})[-1] == "--pull=missing"
 
 
 @pytest.mark.parametrize(
     ("request_", "flags"),
     [
-        (BuildImage(context="."), ["--isolation=chroot"]),
-        (BuildImage(context=".", network="host"), ["--isolation=chroot"]),
+        (BuildImage(context="."), ["--isolation=oci", "--network=host"]),
+        (BuildImage(context=".", network="host"), ["--isolation=oci", "--network=host"]),
         (BuildImage(context=".", network="none"), ["--isolation=oci", "--network=none"]),
         (
             BuildImage(context=".", network="ns:/n"),
@@ -188,7 +189,7 @@ def test_build_flags() -> None:
     ],
 )
 def test_isolation(request_: BuildImage, flags: list[str]) -> None:
-    assert build_flags(request_)[1 : 1 + len(flags)] == flags
+    assert build_flags(request_, {})[1 : 1 + len(flags)] == flags
 
 
 @pytest.mark.parametrize(
