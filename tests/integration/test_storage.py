@@ -272,6 +272,16 @@ async def test_an_anonymous_volume_that_was_written_to_goes_to_the_trash(
     assert storage.uses.prune() == ([], 0), "it is a named volume now"
 
 
+@pytest.mark.parametrize(("depth", "option"), [("top", "ro"), ("whole", "rro")])
+async def test_a_bind_is_read_only_at_its_top_or_recursively(
+    lab: Lab, storage: Storage, lower: Path, depth: str, option: str
+) -> None:
+    mount = Mount(type="bind", source=str(lab.directory), target="/b", read_only=True, bind_read_only=depth)
+    _, made = await prepare(storage, lower, task(mounts=(mount,)))
+    assert made["/b"].options == ("rbind", "rprivate", option)
+    await storage.forget("t1")
+
+
 async def test_binds(lab: Lab, storage: Storage, lower: Path) -> None:
     there = lab.directory / "there"
     there.mkdir()

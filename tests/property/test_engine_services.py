@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import dataclasses
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,6 +12,7 @@ from hypothesis import Phase, find, settings
 from engine_api import structs
 from tests.property.test_engine_requests import LEFT_OUT, MOUNTS, ONLY, REFUSED, values
 from tests.unit.docker_forms import FORMS
+from tests.unit.spec_effects import EFFECTIVE, ONLY_STORED
 
 ROOT = Path(__file__).parents[2]
 WITH = {
@@ -45,10 +45,12 @@ def _tries(form: str) -> Iterator[tuple[str, Any, Any]]:
 
 
 def _differing(one: Any, other: Any, name: str = "") -> Iterator[str]:
-    """The names of the innermost attributes in which two specs differ."""
+    """Yield the innermost fields in which two specs differ, as `Class.field`."""
     if dataclasses.is_dataclass(one) and dataclasses.is_dataclass(other):
         for field in dataclasses.fields(one):
-            yield from _differing(getattr(one, field.name), getattr(other, field.name), field.name)
+            yield from _differing(
+                getattr(one, field.name), getattr(other, field.name), f"{type(one).__name__}.{field.name}"
+            )
     elif isinstance(one, tuple) and isinstance(other, tuple) and len(one) == len(other):
         for pair in zip(one, other, strict=True):
             yield from _differing(*pair, name)
@@ -56,28 +58,20 @@ def _differing(one: Any, other: Any, name: str = "") -> Iterator[str]:
         yield name
 
 
-def _read_attributes() -> set[str]:
-    """All that managers, agents and the rules that they share look at, by its name alone."""
-    files = [path for room in ("manager", "node_agent", "pyswarm") for path in (ROOT / room).rglob("*.py")]
-    nodes = (
-        node for path in files if "_pb2" not in path.name for node in ast.walk(ast.parse(path.read_text()))
-    )
-    return {node.attr for node in nodes if isinstance(node, ast.Attribute)}
-
-
 def test_the_documentation_says_which_fields_of_a_service_have_no_effect():
     """A field that changes nothing was tried with its usual value: that none is dropped is in test_engine_requests."""
-    read, tried, unread = _read_attributes(), set(), []
+    tried, only_shown = set(), []
     for path, without, having in _tries("ServiceSpec"):
         changed = set(_differing(structs.service_spec(without), structs.service_spec(having)))
         tried.add(path)
-        if changed and not changed & read:
-            unread.append(path)
+        assert changed <= EFFECTIVE | ONLY_STORED, f"{path}: add its field to tests/unit/spec_effects.py"
+        if changed and not changed & EFFECTIVE:
+            only_shown.append(path)
     assert "TaskTemplate.ContainerSpec.Mounts.TmpfsOptions.Mode" in tried
     refused = sorted(named.replace("[0]", "") for kind, _, named in REFUSED if kind == "ServiceSpec")
     table = "\n".join(
         f"| {outcome} | {', '.join(path.removeprefix('TaskTemplate.') for path in paths)} |"
-        for outcome, paths in (("are refused", refused), ("are only shown by `inspect`", unread))
+        for outcome, paths in (("are refused", refused), ("are only shown by `inspect`", only_shown))
     )
     assert table in (ROOT / "docs/reference/docker-compatibility.md").read_text(), (
         f"write into docker-compatibility.md:\n{table}"

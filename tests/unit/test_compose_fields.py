@@ -4,7 +4,6 @@ of attributes says what becomes of it. The fields and their forms are those that
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 from typing import Any
 
@@ -34,8 +33,6 @@ from compose.shapes import (
     Size,
 )
 from compose.support import SUPPORT
-from pyswarm.specs import ContainerSpec
-from pyswarm.transport.message import own_fields
 from tests.e2e import test_container_fields
 
 SERVICE = Service.shape
@@ -204,14 +201,3 @@ def test_each_field_is_looked_at_from_inside_a_container() -> None:
     assert SERVICE.fields.keys() == seen | refused | elsewhere
     assert not seen & elsewhere
     assert all((ROOT / place).exists() for place in test_container_fields.ELSEWHERE)
-
-
-def test_every_field_of_a_container_is_read_where_it_runs() -> None:
-    """That a file's word has reached the spec is half of its way."""
-    code = "".join(
-        path.read_text() for room in ("node_agent", "manager") for path in (ROOT / room).rglob("*.py")
-    )
-    unread = {
-        f.name for f in own_fields(ContainerSpec()) if not re.search(rf"(spec|container)\.{f.name}\b", code)
-    }
-    assert unread == {"mac_address"}, "that one is given to its first network, too"

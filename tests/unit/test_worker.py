@@ -319,6 +319,13 @@ async def test_a_stop_sends_the_signal_and_cleans_up_before_it_is_reported(bench
         assert bench.left_at_end["t1"] == (False, False)
 
 
+async def test_the_pull_policy_reaches_the_image_store(bench: Bench) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task(image="web", pull_policy="never")))
+        await bench.reaches("t1", S.RUNNING)
+        assert bench.happened("ensure web never")
+
+
 async def test_sigkill_comes_after_the_grace_period(bench: Bench) -> None:
     async with bench.agent() as worker:
         await worker.apply(full(task(image="deaf", stop_grace_period=0.05)))
