@@ -1,1 +1,2 @@
-"""Docker's Engine API: a client of the control API, in a process of its own; a module for each of docker's nouns."""
+"""The Docker Engine API server. It runs in its own process as a client of the control API, with a module per object
+type."""

@@ -1,4 +1,5 @@
-"""The HTTP application: versions of the API, routes to the nouns' handlers, errors to what Docker's clients read."""
+"""The HTTP application: negotiates the API version, routes requests to handlers, and converts errors to Docker's
+format."""
 
 from __future__ import annotations
 
@@ -48,11 +49,12 @@ from pyswarm.errors import PyswarmError
 log = logging.getLogger(__name__)
 
 MAX_JSON = 16 * 1024 * 1024
-"""Bytes of a body that is read whole."""
+"""Maximum size in bytes of a request body that is read into memory."""
 MAX_LINE = 64 * 1024
-"""Bytes of the request's line, and of a header: X-Registry-Auth may carry tokens of several kilobytes."""
+"""Maximum size in bytes of the request line and of each header. X-Registry-Auth may carry tokens of several
+kilobytes."""
 GRACE = 1.0
-"""Seconds that requests have to end when the manager stops."""
+"""Seconds that requests get to finish when the manager stops."""
 
 ROUTES: tuple[Route, ...] = (
     *system.ROUTES,
@@ -81,22 +83,23 @@ ROUTES: tuple[Route, ...] = (
     *commit.ROUTES,
     *volumes.ROUTES,
 )
-"""All that is served: docs/reference/docker-compatibility.md lists the same."""
+"""All routes served. docs/reference/docker-compatibility.md lists the same ones."""
 BEGUN = web.RequestKey("begun", bool)
-"""In a request whose answer's head was sent."""
+"""Set on a request once its response headers have been sent."""
 HEARD = web.AppKey("heard", WeakSet[asyncio.BaseTransport])
-"""Connections on which a request has come."""
+"""Connections on which at least one request has arrived."""
 _MISSING = re.compile(r"^no such (service|task|node|network|secret|config): (.*)$")
-"""The managers' words for what docker calls not found, which clients look for."""
+"""Matches the managers' "no such ..." errors, which are rewritten to the "... not found" that Docker's clients look
+for."""
 VERSION = r"/v{version:\d+\.\d+}"
 
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 def application(backend: Backend) -> web.Application:
-    """Serves every route with and without a version before it."""
-    app = web.Application(middlewares=[_answered], client_max_size=MAX_JSON)
-    app.on_response_prepare.append(_introduce)
+    """Build the application. Every route is served with and without a version prefix."""
+    app = web.Application(middlewares=[_error_middleware], client_max_size=MAX_JSON)
+    app.on_response_prepare.append(_add_server_headers)
     app.on_response_prepare.append(raw_body.answering)
     app[HEARD] = WeakSet()
     app[attach.KEY] = attach.Attached()
@@ -123,7 +126,7 @@ def _handler(route: Route, backend: Backend) -> Next:
     return handle
 
 
-async def _introduce(request: web.Request, response: web.StreamResponse) -> None:
+async def _add_server_headers(request: web.Request, response: web.StreamResponse) -> None:
     request[BEGUN] = True
     response.headers["Api-Version"] = versions.text(versions.NEWEST)
     response.headers["Docker-Experimental"] = "false"
@@ -132,25 +135,25 @@ async def _introduce(request: web.Request, response: web.StreamResponse) -> None
 
 
 @web.middleware
-async def _answered(request: web.Request, handler: Next) -> web.StreamResponse:
-    """Every error as JSON with a message."""
+async def _error_middleware(request: web.Request, handler: Next) -> web.StreamResponse:
+    """Convert every error to a JSON response with a message."""
     if request.transport is not None:
         request.app[HEARD].add(request.transport)
     try:
         if request.get_extra_info("ssl_object") is not None:
-            caller(request)  # refuses a node's certificate, whatever the route
+            caller(request)  # rejects a node's certificate on every route
         wrong = versions.refused(request.path)
         return refusal(400, wrong) if wrong else await handler(request)
     except PyswarmError as error:
         if BEGUN in request and request.transport is not None:
-            # Too late for a status: a stream that breaks off is how clients learn of it.
-            log.info("%s %s broke off: %s", request.method, request.path, error)
+            # The status has already been sent, so aborting the stream is the only way to signal the error.
+            log.info("%s %s was aborted: %s", request.method, request.path, error)
             request.transport.abort()
         return refusal(http_status(error), _MISSING.sub(r"\1 \2 not found", str(error)))
     except web.HTTPRequestTimeout:
-        return refusal(408, "the body of the request did not arrive in time")
+        return refusal(408, "the request body did not arrive in time")
     except web.HTTPRequestEntityTooLarge:
-        return refusal(413, f"the body of the request has more than {MAX_JSON >> 20} MiB")
+        return refusal(413, f"the request body is larger than {MAX_JSON >> 20} MiB")
     except (web.HTTPNotFound, web.HTTPMethodNotAllowed):
         asked = f"{request.method} {request.path}"
         return refusal(
@@ -166,7 +169,7 @@ async def _answered(request: web.Request, handler: Next) -> web.StreamResponse:
 
 
 async def serving(backend: Backend) -> web.AppRunner:
-    """The application, ready for connections: `runner.server` is the factory of their protocols."""
+    """Set up the application for connections. `runner.server` is the protocol factory."""
     runner = web.AppRunner(
         application(backend),
         access_log=None,

@@ -1,10 +1,9 @@
 """The process that serves Docker's clients and Prometheus:
 `python -m engine_api.main STATE_DIR CONTROL open|locked KIND=FD...`.
 
-`manager.engine_sockets` starts it with the listening sockets: `local` and `far` for the Engine API, `metrics` for
-Prometheus; and with `revision`, a `SharedRevision`. It asks the manager over its control API, as the command line does,
-and ends when nobody has been connected for a while.
-"""
+`manager.engine_sockets` starts it with the listening sockets (`local` and `far` for the Engine API, `metrics` for
+Prometheus) and with `revision`, a `SharedRevision`. Like the command line, it uses the manager's control API. It exits
+after being idle for a while."""
 
 from __future__ import annotations
 
@@ -36,28 +35,28 @@ from pyswarm.transport.revision import SharedRevision
 log = logging.getLogger(__name__)
 
 IDLE = 300.0
-"""Seconds without a client after which the process ends."""
+"""Seconds without a client after which the process exits."""
 CONNECTIONS = 1_000
-"""Clients at the same time; who comes then is sent away."""
+"""Maximum number of concurrent clients. Further connections are closed."""
 PATIENCE = 10.0
-"""Seconds that a client has to shake hands, and again to send the head of its first request."""
+"""Seconds that a client has for the TLS handshake, and again for sending its first request's headers."""
 SHORT_OF_FILES = 1.0
-"""Seconds until the next attempt when the process has no descriptor left for a connection."""
+"""Seconds before accepting again after the process ran out of file descriptors."""
 
 
 class Server:
-    """Lets clients in: on the local socket who `pyswarm.transport.local_socket` knows, elsewhere who has a
-    certificate."""
+    """Accepts clients: on the local socket those that `pyswarm.transport.local_socket` allows, and elsewhere those with
+    a certificate."""
 
     def __init__(self, backend: Backend, sockets: Mapping[str, socket.socket]) -> None:
-        """The listening `sockets` by kind."""
+        """`sockets` are the listening sockets by kind."""
         self._backend = backend
         self._sockets = sockets
         self._group = gid_of(SOCKET_GROUP)
         self._tasks = Background()
 
     async def run(self) -> None:
-        """Until nobody has been connected for a while; or cancelled."""
+        """Serve until idle for a while, or until cancelled."""
         runner, exporter = await serving(self._backend), await exporting(self._backend)
         try:
             for kind, listening in self._sockets.items():
@@ -73,7 +72,7 @@ class Server:
             await asyncio.gather(runner.cleanup(), exporter.cleanup())
 
     async def _used(self, *runners: web.AppRunner) -> bool:
-        """Whether anybody was connected, or asked for something, in the time that this looks."""
+        """Wait for one idle period, and return whether any client was connected or made a request during it."""
         servers = [_server(runner) for runner in runners]
         before = [server.requests_count for server in servers]
         await asyncio.sleep(IDLE)
@@ -85,11 +84,11 @@ class Server:
             try:
                 connection, _ = await loop.sock_accept(listening)
             except OSError as error:
-                log.warning("cannot take a connection of a Docker client: %s", error)
+                log.warning("cannot accept a connection from a Docker client: %s", error)
                 await asyncio.sleep(SHORT_OF_FILES)
                 continue
             if len(self._tasks) + len(_server(runner).connections) >= CONNECTIONS:
-                log.warning("refused a Docker client: %d are connected", CONNECTIONS)
+                log.warning("refused a Docker client: the limit of %d connections is reached", CONNECTIONS)
                 connection.close()
             elif far or lets_in(connection, self._group):
                 self._tasks.start(self._serve(runner, connection, far=far))
@@ -97,7 +96,7 @@ class Server:
                 connection.close()
 
     async def _serve(self, runner: web.AppRunner, connection: socket.socket, *, far: bool) -> None:
-        """Hand a connection to the HTTP server, and see that it is used."""
+        """Hand a connection to the HTTP server, and close it if no request arrives in time."""
         loop, server = asyncio.get_running_loop(), _server(runner)
         try:
             if far:
@@ -107,7 +106,7 @@ class Server:
             else:
                 transport, _ = await loop.connect_accepted_socket(lambda: Recorder(server()), connection)
         except (OSError, PyswarmError) as error:
-            log.info("a Docker client was not served: %s", error)
+            log.info("cannot set up the connection with a Docker client: %s", error)
             connection.close()
             return
         loop.call_later(PATIENCE, _hang_up, transport, runner.app)
@@ -119,13 +118,13 @@ def _server(runner: web.AppRunner) -> web.Server:
 
 
 def _hang_up(transport: asyncio.Transport, app: web.Application) -> None:
-    """On a client that has not sent the head of a request by now."""
+    """Abort the connection if the client has not sent any request headers yet."""
     if transport not in app[HEARD]:
         transport.abort()
 
 
 def _tls(config: NodeConfig) -> ssl.SSLContext:
-    """Mutual TLS with the node's certificate, which the agent renews: so it is read anew for each client."""
+    """Build the mutual TLS context. The node's certificate is reread for each client, because the agent renews it."""
     if nodeconfig.locked(config):
         raise Locked
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -137,7 +136,7 @@ def _tls(config: NodeConfig) -> ssl.SSLContext:
 
 
 async def serve(config: NodeConfig, control: str, locked: bool, descriptors: Mapping[str, int]) -> None:
-    """Serve until nobody comes any more, or SIGTERM."""
+    """Serve until idle, or until SIGTERM."""
     stub = RememberingStub(control, SharedRevision(descriptors.get("revision")))
     sockets = {kind: socket.socket(fileno=each) for kind, each in descriptors.items() if kind != "revision"}
     async with Client(control, stub=stub) as client:

@@ -1,8 +1,7 @@
-"""Prometheus' view of the cluster: `/metrics`, whole from any manager.
+"""Prometheus metrics at `/metrics`. Any manager reports the whole cluster.
 
-The cluster's figures have the names that Docker's daemon gives them (`dockerd --metrics-addr`), the containers' those
-of cAdvisor, with Swarm's labels, so that dashboards and alerts made for Swarm go on working.
-"""
+Cluster metrics use the Docker daemon's names (`dockerd --metrics-addr`), and container metrics use cAdvisor's names
+with Swarm's labels, so that dashboards and alerts written for Swarm keep working."""
 
 from __future__ import annotations
 
@@ -44,19 +43,19 @@ _COUNTERS: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ("fs_writes_bytes", "Bytes written to disks", lambda use: use.block_write),
 )
 _MACHINE = ("/", *("" for _ in _LABELS[1:]))
-"""What cAdvisor calls the machine, as a container: here all containers together."""
+"""Labels of cAdvisor's root container, which stands for the machine. Here it is the sum of all containers."""
 _STATES = ("running", "sleeping", "stopped", "uninterruptible", "iowaiting")
-"""Of processes, by cAdvisor; pyswarm counts all that there are as running."""
+"""cAdvisor's process states. pyswarm counts all processes as running."""
 _GAUGES: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
     ("last_seen", "When the container was last seen, in Unix time", lambda use: use.timestamp),
     (
         "memory_usage_bytes",
-        "Memory in use, page cache too",
+        "Memory in use, including the page cache",
         lambda use: max(use.memory, use.memory_rss + use.memory_cache),
     ),
     ("memory_cache", "Bytes of page cache", lambda use: use.memory_cache),
-    ("memory_rss", "Bytes of memory that the processes hold", lambda use: use.memory_rss),
-    ("memory_working_set_bytes", "Memory in use that cannot be dropped", lambda use: use.memory),
+    ("memory_rss", "Resident memory of the processes, in bytes", lambda use: use.memory_rss),
+    ("memory_working_set_bytes", "Memory in use that cannot be reclaimed", lambda use: use.memory),
     ("spec_memory_limit_bytes", "Memory limit; 0 for none", lambda use: use.memory_limit),
     ("processes", "Processes and threads", lambda use: use.pids),
 )
@@ -64,7 +63,7 @@ _GAUGES: Sequence[tuple[str, str, Callable[[ContainerStats], float]]] = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """What one answer is made of."""
+    """The data for one scrape."""
 
     info: InfoResponse
     nodes: Sequence[Node] = ()
@@ -79,7 +78,7 @@ class Figures:
 
 
 def families(figures: Figures) -> Iterator[Metric]:
-    """Every metric, in the order in which it is written."""
+    """Yield every metric, in output order."""
     yield from _cluster(figures)
     yield from _services(figures)
     yield from _service_health(figures)
@@ -92,23 +91,29 @@ def families(figures: Figures) -> Iterator[Metric]:
 
 def _cluster(figures: Figures) -> Iterator[Metric]:
     info = figures.info
-    node = GaugeMetricFamily("swarm_node_info", "The answering node", labels=("node_id", "swarm_id"))
+    node = GaugeMetricFamily(
+        "swarm_node_info", "The node that serves these metrics", labels=("node_id", "swarm_id")
+    )
     node.add_metric((info.node_id, info.cluster.id if info.cluster else ""), 1)
     yield node
-    yield GaugeMetricFamily("swarm_manager_leader", "Whether this manager leads", value=info.is_leader)
+    yield GaugeMetricFamily(
+        "swarm_manager_leader", "Whether this manager is the leader", value=info.is_leader
+    )
     yield _by_state("swarm_manager_nodes", "Nodes", NodeState, (each.status.state for each in figures.nodes))
     yield _by_state(
         "swarm_manager_tasks_total", "Tasks", TaskState, (each.status.state for each in figures.tasks)
     )
     managers = GaugeMetricFamily(
-        "pyswarm_managers", "Managers, as they see each other", labels=("reachability",)
+        "pyswarm_managers", "Number of managers by reachability", labels=("reachability",)
     )
     reached = Counter(each.manager_status.reachability for each in figures.nodes if each.manager_status)
     for reachability in ("reachable", "unreachable", "unknown"):
         managers.add_metric((reachability,), reached[reachability])
     yield managers
     findings = GaugeMetricFamily(
-        "pyswarm_node_findings", "What is wrong with nodes", labels=("node_name", "check", "severe")
+        "pyswarm_node_findings",
+        "Number of problems found by the nodes' health checks",
+        labels=("node_name", "check", "severe"),
     )
     found = Counter(
         (each.description.hostname, finding.check, str(finding.severe).lower())
@@ -131,7 +136,7 @@ def _cluster(figures: Figures) -> Iterator[Metric]:
 def _by_state(
     name: str, what: str, states: Iterable[NodeState | TaskState], found: Iterable[NodeState | TaskState]
 ) -> Metric:
-    """One sample for each state, those that nothing is in as well."""
+    """Return a metric with one sample per state, including states with a count of zero."""
     metric = GaugeMetricFamily(name, f"{what} by state", labels=("state",))
     counted = Counter(found)
     for state in states:
@@ -140,10 +145,10 @@ def _by_state(
 
 
 def _services(figures: Figures) -> Iterator[Metric]:
-    """Desired and running tasks of each service: what alerts are about."""
+    """Yield each service's desired and running task counts, which alerts are based on."""
     labels = ("service_name", "service_id", "mode")
-    desired = GaugeMetricFamily("swarm_service_replicas", "Tasks that are to run", labels=labels)
-    running = GaugeMetricFamily("swarm_service_replicas_running", "Tasks that run", labels=labels)
+    desired = GaugeMetricFamily("swarm_service_replicas", "Number of desired tasks", labels=labels)
+    running = GaugeMetricFamily("swarm_service_replicas_running", "Number of running tasks", labels=labels)
     counts = counts_of(figures.services, figures.tasks)
     for each in figures.services:
         values, count = (each.spec.name, each.id, each.spec.mode.kind), counts[each.id]
@@ -175,14 +180,14 @@ def _service_health(figures: Figures) -> Iterator[Metric]:
 
 
 def _volumes(figures: Figures) -> Iterator[Metric]:
-    """Of the copies and the backups that volumes are to have."""
+    """Yield metrics for the replicas and backups that volumes are configured to have."""
     labels = ("volume", "kind")
     failed = GaugeMetricFamily(
         "pyswarm_volume_failing", "Whether the volume's most recent copy or backup failed", labels=labels
     )
     newest = GaugeMetricFamily(
         "pyswarm_volume_saved_time_seconds",
-        "The moment of the newest one, in Unix time; 0 for none",
+        "Time of the volume's most recent copy or backup, in Unix time; 0 for none",
         labels=labels,
     )
     for each in figures.volumes:
@@ -198,7 +203,8 @@ def _volumes(figures: Figures) -> Iterator[Metric]:
 
 
 def _to_run(service: Service, counts: ServiceCounts) -> int:
-    """How many tasks are missed where they do not run: none of a job that is done, or waits for its hour."""
+    """Return the number of tasks that should be running. A job that is complete or waiting for its schedule needs
+    none."""
     mode = service.spec.mode
     if service.spec.cron is not None:
         return counts.running
@@ -228,7 +234,7 @@ def _containers(figures: Figures) -> Iterator[Metric]:
 
 
 def _limits(figures: Figures) -> Iterator[Metric]:
-    """What containers may take, and since when they run: of those that run, whether they report or not."""
+    """Yield the resource limits and start times of running containers, whether or not they have reported stats."""
     running = [task for task in figures.tasks if task.status.state == TaskState.RUNNING]
     for name, help, value in _SPECS:
         metric = GaugeMetricFamily(f"container_{name}", help, labels=_LABELS)
@@ -238,7 +244,7 @@ def _limits(figures: Figures) -> Iterator[Metric]:
 
 
 def _cpu_quota(task: Task) -> float:
-    """Microseconds in each period; as with cAdvisor, 0 for no limit."""
+    """Return the CPU quota in microseconds per period. As in cAdvisor, 0 means no limit."""
     asked = task.spec.resources
     return asked.cpu_quota or asked.limits.nano_cpus * _period(task) / 1e9
 
@@ -253,25 +259,31 @@ _SPECS: Sequence[tuple[str, str, Callable[[Task], float]]] = (
         "When the container was started, in Unix time",
         lambda task: task.status.started_at,
     ),
-    ("spec_cpu_quota", "CPU time that it may take in each period, in microseconds", _cpu_quota),
-    ("spec_cpu_period", "That period in microseconds", _period),
-    ("spec_cpu_shares", "Its weight beside others", lambda task: task.spec.resources.cpu_shares or 1024),
+    ("spec_cpu_quota", "CPU time that the container may use per period, in microseconds", _cpu_quota),
+    ("spec_cpu_period", "CPU quota period, in microseconds", _period),
+    (
+        "spec_cpu_shares",
+        "CPU weight relative to other containers",
+        lambda task: task.spec.resources.cpu_shares or 1024,
+    ),
     (
         "spec_memory_reservation_limit_bytes",
-        "Memory that is reserved for it",
+        "Memory reserved for the container, in bytes",
         lambda task: task.spec.resources.reservations.memory,
     ),
 )
 
 
 def _machines(figures: Figures) -> Iterator[Metric]:
-    """The nodes, as cAdvisor and the node exporter call what pyswarm knows of them; `node_meta` joins ids and names."""
+    """Yield node metrics under the names of cAdvisor and the node exporter. `node_meta` maps ids to names."""
     labels = ("node_id", "node_name")
     cores = GaugeMetricFamily("machine_cpu_cores", "Processors", labels=labels)
     memory = GaugeMetricFamily("machine_memory_bytes", "Memory", labels=labels)
     meta = GaugeMetricFamily("node_meta", "The cluster's nodes", labels=labels)
     uname = GaugeMetricFamily(
-        "node_uname_info", "Their kernels", labels=("nodename", "release", "machine", "sysname", *labels)
+        "node_uname_info",
+        "Kernel information of each node",
+        labels=("nodename", "release", "machine", "sysname", *labels),
     )
     for node in figures.nodes:
         here, machine = (node.id, node.description.hostname), node.description
@@ -283,11 +295,13 @@ def _machines(figures: Figures) -> Iterator[Metric]:
 
 
 def _health_checks(figures: Figures) -> Iterator[Metric]:
-    """As dockerd counts them."""
+    """Yield health check counters under dockerd's names."""
     checks = sum(use.probes for use in figures.stats)
     yield CounterMetricFamily("engine_daemon_health_checks", "Health checks of running containers", checks)
     failed = sum(use.failed_probes for use in figures.stats)
-    yield CounterMetricFamily("engine_daemon_health_checks_failed", "Those that failed", failed)
+    yield CounterMetricFamily(
+        "engine_daemon_health_checks_failed", "Failed health checks of running containers", failed
+    )
 
 
 def _labels(task: Task) -> tuple[str, ...]:
@@ -307,7 +321,7 @@ def _labels(task: Task) -> tuple[str, ...]:
 
 
 class _Once(Collector):
-    """Figures that were read already, as a registry wants them."""
+    """A Prometheus collector for data that has already been fetched."""
 
     def __init__(self, figures: Figures) -> None:
         self._figures = figures
@@ -317,7 +331,7 @@ class _Once(Collector):
 
 
 def exposition(figures: Figures) -> bytes:
-    """Prometheus' text format, version 0.0.4."""
+    """Render the metrics in Prometheus' text format, version 0.0.4."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(_Once(figures))
     return generate_latest(registry)
@@ -345,7 +359,7 @@ ROUTES = (Route("GET", "/metrics", metrics),)
 
 
 async def exporting(backend: Backend) -> web.AppRunner:
-    """Plain HTTP for Prometheus, as dockerd's: `/metrics` and nothing else, for whoever can connect."""
+    """Set up a plain HTTP server for Prometheus. Like dockerd's, it serves only `/metrics`, without authentication."""
 
     async def answer(request: web.Request) -> web.Response:
         try:

@@ -1,8 +1,7 @@
-"""The manager's answers, kept for as long as its state stays the same.
+"""Caches the manager's responses for as long as its state is unchanged.
 
-One command of Docker's asks for the same container three times, and tools ask for the same lists every few seconds. A
-call to the manager takes longer than all that dockerd does for such a request.
-"""
+One Docker command fetches the same container three times, and tools poll the same lists every few seconds. A call to
+the manager takes longer than dockerd needs for such a whole request."""
 
 from __future__ import annotations
 
@@ -15,11 +14,11 @@ from pyswarm.transport.revision import SharedRevision
 from pyswarm.transport.rpc import Peer, Stub, channel
 
 KEPT = 2_000
-"""Objects in all answers that are kept."""
+"""Maximum total number of objects in cached responses."""
 
 
 class _Answers:
-    """Those of one revision."""
+    """The cached responses of one revision."""
 
     def __init__(self) -> None:
         self._revision = 0
@@ -44,7 +43,7 @@ def _length(answer: ListResponse) -> int:
 
 
 class RememberingStub(Stub):
-    """Asks for an object or a list once for each person and revision."""
+    """A stub that fetches an object or a list only once per user and revision."""
 
     def __init__(self, target: str, revision: SharedRevision, timeout: float = 30.0) -> None:
         super().__init__(channel(target), timeout)

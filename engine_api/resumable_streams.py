@@ -1,4 +1,4 @@
-"""Streams of the leading manager that go on under the next one: what was missed meanwhile is made up for."""
+"""Event streams that resume after a leader change and catch up on the changes missed in between."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ Known = dict[str, EventMessage]
 
 
 async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGenerator[EventMessage]:
-    """All that exists, `synced`, then each change. For filters that few objects pass: they are remembered."""
+    """Yield the existing objects, then `synced`, then each change. Matching objects are held in memory, so use only
+    selective filters."""
     known: Known | None = None
     retries = RetryWindow()
     while True:
@@ -48,7 +49,7 @@ async def objects(client: Client, filters: Sequence[tuple[str, str]]) -> AsyncGe
 
 
 def missed(before: Mapping[str, EventMessage], now: Mapping[str, EventMessage]) -> Iterator[EventMessage]:
-    """What has happened to objects between two looks at them."""
+    """Yield the events that lead from one snapshot of the objects to the next."""
     for id, event in now.items():
         if id not in before:
             yield replace(event, action="create")

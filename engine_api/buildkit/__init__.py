@@ -1,1 +1,2 @@
-"""BuildKit, as far as `docker build` with the buildx plugin needs it: its services in front of the nodes' builds."""
+"""The parts of BuildKit's gRPC API that `docker build` with the buildx plugin needs, backed by the nodes' own
+builds."""

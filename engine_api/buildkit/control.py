@@ -1,8 +1,7 @@
-"""BuildKit's services Control and LLBBridge, in front of the node's own builds.
+"""BuildKit's Control and LLBBridge services, backed by the node's own builds.
 
-buildx asks `Control.Solve` for a build with no word on how, and then, as its own frontend, `LLBBridge.Solve` for the
-Dockerfile; the first call waits until that has `Return`ed. Nothing but Dockerfiles is solved.
-"""
+buildx calls `Control.Solve` without a build definition. Acting as its own frontend, it then calls `LLBBridge.Solve` for
+the Dockerfile. The first call waits until the frontend has called `Return`. Only Dockerfiles are supported."""
 
 from __future__ import annotations
 
@@ -27,19 +26,19 @@ from pyswarm.remote import node_client
 from pyswarm.validation.constraints import normal_architecture
 
 PATIENCE = 20.0
-"""Seconds that the calls and the session of one build may come apart."""
+"""Maximum number of seconds between the arrival of a build's calls and of its session."""
 KEPT = 200
-"""Builds that are remembered, for those who still ask about them."""
+"""Number of builds remembered for clients that still ask about them."""
 _BUILD_ID = "buildkit-controlapi-buildid"
 
 
 class Build:
-    """One build, as several calls speak of it."""
+    """The state of one build, shared by the calls that refer to it."""
 
     def __init__(self) -> None:
         self.asked: asyncio.Future[pb.ControlSolveRequest] = asyncio.get_running_loop().create_future()
         self.returned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """When the client's frontend is done; with its error."""
+        """Completes when the client's frontend is done, with its error if it failed."""
         self.response: dict[str, str] = {}
         self.told: asyncio.Queue[pb.StatusResponse | None] = asyncio.Queue()
 
@@ -49,12 +48,12 @@ class Build:
                 self.returned.set_result(None)
             else:
                 self.returned.set_exception(error)
-                self.returned.exception()  # who has gone away does not ask
+                self.returned.exception()  # mark the exception as retrieved: the client may be gone
         self.told.put_nowait(None)
 
 
 class Builder:
-    """All builds of this process's clients."""
+    """Tracks the builds of all clients of this process."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -69,7 +68,7 @@ class Builder:
         return self._builds[ref]
 
     def session(self, id: str) -> asyncio.Future[Session]:
-        """A client's session: it may come after the call that names it."""
+        """Return a future for a client's session, which may arrive after the call that refers to it."""
         if id not in self.sessions:
             self.sessions[id] = asyncio.get_running_loop().create_future()
         return self.sessions[id]
@@ -101,7 +100,7 @@ class Builder:
         return pb.InfoResponse(version=pb.BuildkitVersion(package="pyswarm", version=f"v{__version__}"))
 
     async def usage(self, asked: pb.Empty, context: Any) -> pb.DiskUsageResponse:
-        """What builds keep are images, of which `docker system df` tells."""
+        """Report no usage: the build cache consists of images, which `docker system df` reports."""
         return pb.DiskUsageResponse()
 
     async def prune(self, asked: pb.Empty, context: Any) -> AsyncGenerator[pb.UsageRecord]:
@@ -131,7 +130,7 @@ class Builder:
 
     async def _solved(self, build: Build, ref: str, frontend: str, options: Mapping[str, str]) -> None:
         if frontend != request.FRONTEND:
-            raise Invalid(f"only Dockerfiles are built here, not {frontend or 'a definition'}")
+            raise Invalid(f"only Dockerfile builds are supported, not {frontend or 'a definition'}")
         steps = Steps(ref, self._backend.clock)
         build.told.put_nowait(steps.begin("[internal] load the build's files"))
         try:
@@ -143,7 +142,7 @@ class Builder:
                 self._backend, session, options, wanted, lambda text: build.told.put_nowait(steps.line(text))
             )
         except TimeoutError:
-            raise Unavailable("the client has opened no session for its build") from None
+            raise Unavailable("the client did not open a session for its build") from None
         except PyswarmError as error:
             build.told.put_nowait(steps.end(str(error)))
             raise
@@ -158,11 +157,11 @@ def _worker() -> pb.WorkerRecord:
 
 
 def _build_id(context: Any) -> str:
-    """Of which build a call of the frontend's is."""
+    """Return the id of the build that a frontend call belongs to."""
     for key, value in context.invocation_metadata() or ():
         if key == _BUILD_ID:
             return str(value)
-    raise Invalid("the call names no build")
+    raise Invalid("the call has no build id")
 
 
 # ------------------------------------------------------------------------------------------- the server
@@ -171,7 +170,7 @@ Handler = Callable[[Any, Any], Awaitable[Message]]
 
 
 def handlers(builder: Builder) -> list[Any]:
-    """The services, for a gRPC server."""
+    """Return the service handlers to register with a gRPC server."""
     control = {
         "Solve": _unary(builder.solve, pb.ControlSolveRequest),
         "Status": _stream(builder.status, pb.StatusRequest),

@@ -1,4 +1,4 @@
-"""A build on this node with what a client's session offers."""
+"""Runs a build on this node with the files and credentials that a client's session provides."""
 
 from __future__ import annotations
 
@@ -28,13 +28,16 @@ _LOCAL = "local:"
 async def made(
     backend: Backend, session: Session, options: Mapping[str, str], asked: BuildImage, say: node_client.Say
 ) -> str:
-    """Build with the client's files; the image's id."""
+    """Build an image from the client's files and return its id."""
     name = options.get("filename") or "Dockerfile"
     remote = options.get("context", "")
     contexts = asked.additional_contexts
     local = [key for key, place in contexts.items() if place.startswith(_LOCAL)]
     if remote and local:
-        raise Invalid(f"build context {local[0]}: a further folder needs a build whose own context is one")
+        raise Invalid(
+            f"build context {local[0]}: an additional local context requires the main context to be a local "
+            "directory"
+        )
     if remote.startswith(request.UPLOADED):
         async with aclosing(session.upload(remote.removeprefix(request.UPLOADED))) as data:
             return (
@@ -69,14 +72,15 @@ async def _texts(session: Session, directory: str, *names: str) -> Mapping[str, 
 
 
 async def _files(session: Session, directory: str, ignore: bytes | None = None) -> Entries:
-    """A directory without what `ignore` names, or else its own `.dockerignore`."""
+    """Return a directory's entries, without those matched by `ignore` (default: its own `.dockerignore`)."""
     if ignore is None:
         ignore = (await _texts(session, directory, ".dockerignore")).get(".dockerignore", b"")
     return session.files(directory, exclude=request.excluded(ignore.decode(errors="replace")))
 
 
 async def _contexts(session: Session, ignore: bytes | None, further: Mapping[str, str]) -> Entries:
-    """The build's context, and the client's `further` directories by their folders in it."""
+    """Yield the build context's entries, then those of the additional contexts. `further` maps a folder in the context
+    to the client's directory."""
     async with aclosing(await _files(session, "context", ignore)) as files:
         async for entry in files:
             yield entry
@@ -94,7 +98,8 @@ async def _contexts(session: Session, ignore: bytes | None, further: Mapping[str
 
 @asynccontextmanager
 async def _agents(session: Session, names: Sequence[str], run: Path) -> AsyncGenerator[tuple[str, ...]]:
-    """Sockets for root alone that lead to the client's SSH agents, as `id=path`. The keys stay with the client."""
+    """Serve root-only sockets that forward to the client's SSH agents, and yield them as `id=path`. The keys stay with
+    the client."""
     with tempfile.TemporaryDirectory(dir=run, prefix="ssh-") as directory, ExitStack() as servers:
         paths = {id: f"{directory}/{n}" for n, id in enumerate(names) if await session.has_agent(id)}
         for id, path in paths.items():
@@ -106,7 +111,7 @@ async def _agents(session: Session, names: Sequence[str], run: Path) -> AsyncGen
 async def _private(
     session: Session, dockerfile: str, arguments: Mapping[str, str]
 ) -> tuple[Mapping[str, str], tuple[BuildSecret, ...]]:
-    """The logins and the secrets that a Dockerfile needs, as far as the client has them."""
+    """Fetch the registry logins and secrets that a Dockerfile needs, as far as the client has them."""
     auths: dict[str, str] = {}
     for registry in request.registries(dockerfile, arguments):
         user, password = await session.login(registry)

@@ -1,4 +1,4 @@
-"""A build's progress in BuildKit's words: a vertex for each step, with its times and what it printed."""
+"""Reports a build's progress in BuildKit's format: one vertex per step, with its times and output."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
 
 
 class Steps:
-    """What buildah's lines say of the build's steps."""
+    """Converts buildah's output lines to BuildKit status messages."""
 
     def __init__(self, ref: str, clock: Clock) -> None:
         self._ref = ref
@@ -23,14 +23,14 @@ class Steps:
         self._current: pb.Vertex | None = None
 
     def begin(self, name: str) -> pb.StatusResponse:
-        """The next step; the former one is done."""
+        """Start the next step and complete the previous one."""
         done = self._end("")
         digest = hashlib.sha256(f"{self._ref} {name}".encode()).hexdigest()
         self._current = pb.Vertex(digest=f"sha256:{digest}", name=name, started=self._now())
         return pb.StatusResponse(vertexes=[*done, self._current])
 
     def line(self, text: str) -> pb.StatusResponse:
-        """A line of buildah's."""
+        """Handle one line of buildah's output."""
         if found := _STEP.match(text):
             return self.begin(f"[{found[1]}] {found[2]}")
         if self._current is None:
@@ -41,7 +41,7 @@ class Steps:
         return pb.StatusResponse(logs=[log])
 
     def end(self, error: str = "") -> pb.StatusResponse:
-        """The build is over."""
+        """Complete the last step at the end of the build."""
         return pb.StatusResponse(vertexes=self._end(error))
 
     def _end(self, error: str) -> Sequence[pb.Vertex]:

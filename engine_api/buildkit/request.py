@@ -1,4 +1,4 @@
-"""What a client of BuildKit asks of a build, as nodes take it. Pure."""
+"""Converts a BuildKit client's build options to a node's build request. Pure."""
 
 from __future__ import annotations
 
@@ -11,23 +11,25 @@ from pyswarm.images.references import registry_of, tagged
 
 FRONTEND = "dockerfile.v0"
 UPLOADED = "http://buildkit-session"
-"""Begins the URL of a context that the client reads from its standard input."""
+"""URL prefix of a context that the client reads from its standard input."""
 _EXPORTERS = ("", "moby", "image")
 
 
 def arguments(options: Mapping[str, str], exporter: str, exported: Mapping[str, str]) -> BuildImage:
-    """The options of BuildKit's frontend for Dockerfiles, and what is to come of the build. Raises Invalid for what
-    cannot be had."""
+    """Convert the Dockerfile frontend's options and the exporter to a build request. Raises Invalid for unsupported
+    options."""
     if exporter not in _EXPORTERS:
-        raise Invalid(f"a build makes an image of the cluster: the output {exporter!r} is not served")
+        raise Invalid(
+            f"the output {exporter!r} is not supported: a build always produces an image in the cluster"
+        )
     if options.get("requestid"):
-        raise Invalid(f"{options['requestid']} is not served: builds alone are")
+        raise Invalid(f"{options['requestid']} is not supported: only builds are")
     if "," in options.get("platform", ""):
-        raise Invalid("one build makes an image for one platform: build each by itself")
+        raise Invalid("multi-platform builds are not supported: build each platform separately")
     contexts = dict(_named(options, "context:"))
     if others := sorted(name for name, place in contexts.items() if place.startswith(("input:", "oci-"))):
         raise Invalid(
-            f"build context {others[0]}: only folders, images and URLs are served as further contexts"
+            f"build context {others[0]}: only directories, images and URLs are supported as additional contexts"
         )
     return BuildImage(
         context="-",
@@ -52,11 +54,11 @@ def _named(options: Mapping[str, str], prefix: str) -> Iterable[tuple[str, str]]
 
 
 def registries(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:
-    """The domains of the registries that a Dockerfile's images may come from."""
+    """Return the domains of the registries from which a Dockerfile's base images may be pulled."""
     domains = dict.fromkeys(registry_of(name) for name in bases(dockerfile, arguments))
     return [domain for domain in domains if domain]
 
 
 def excluded(ignore: str) -> list[str]:
-    """The patterns of a `.dockerignore`, as a session takes them."""
+    """Convert the patterns of a `.dockerignore` to the form that a session expects."""
     return [f"!{pattern}" if exception else pattern for pattern, exception in ignored(ignore)]

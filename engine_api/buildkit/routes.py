@@ -1,4 +1,4 @@
-"""POST /grpc and POST /session: the connections of clients that build with BuildKit (`docker build` with buildx)."""
+"""POST /grpc and POST /session: connections from clients that build with BuildKit (`docker build` with buildx)."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ SESSION = "X-Docker-Expose-Session-Uuid"
 
 
 class Server:
-    """The gRPC server behind /grpc, started for the first client."""
+    """The gRPC server behind /grpc, started when the first client connects."""
 
     def __init__(self, backend: Backend) -> None:
         self.builder = Builder(backend)
         self._starting = asyncio.Lock()
         self._socket: Path | None = None
         self.run = backend.config.run
-        """Where sockets are, so that they go with the node's other ones."""
+        """Directory for sockets, so that they are cleaned up with the node's other runtime files."""
         self._directory: tempfile.TemporaryDirectory[str] | None = None
         self._server: grpc.aio.Server | None = None
 
@@ -56,15 +56,15 @@ KEY = web.AppKey("buildkit", Server)
 
 
 async def living(app: web.Application) -> AsyncGenerator[None]:
-    """Ends the server with the application."""
+    """Stop the server when the application shuts down."""
     yield
     await app[KEY].close()
 
 
 def _taken(call: Call) -> Hijacked:
-    """The connection, once the client was told that it has it."""
+    """Take over the connection and confirm the protocol upgrade to the client."""
     if call.request.headers.get("Upgrade", "").lower() != "h2c":
-        raise Invalid(f"{call.request.path} is for connections that are upgraded to h2c")
+        raise Invalid(f"{call.request.path} requires a connection upgrade to h2c")
     reader, writer = take_over(call.request)
     writer.write(b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n")
     return Hijacked(reader, writer)
@@ -82,11 +82,11 @@ async def serve(call: Call) -> web.StreamResponse:
 
 
 async def attend(call: Call) -> web.StreamResponse:
-    """The client offers its files, logins and secrets, for as long as it keeps the connection."""
+    """Serve a session, through which the client provides files, logins and secrets until it disconnects."""
     await call.need_administrator("build images")
     id = call.request.headers.get(SESSION, "")
     if not id:
-        raise Invalid(f"a session needs a name: the header {SESSION}")
+        raise Invalid(f"the session has no id: set the header {SESSION}")
     server = call.request.app[KEY]
     builder = server.builder
     connection = _taken(call)

@@ -1,8 +1,8 @@
-"""What a client offers on its session: files of the build's context, logins, secrets and SSH agents.
+"""The services that a client provides on its session: build context files, logins, secrets and SSH agents.
 
-A directory comes by fsutil's protocol: the client names all files in one order, by which they are numbered; for each
-that we ask for come its data, and an empty piece at its end; both sides say that they are done.
-"""
+Directories are transferred with fsutil's protocol. The client lists all files, which are numbered in that order. For
+each file that we request, it sends the data followed by an empty packet. Finally both sides signal that they are
+done."""
 
 from __future__ import annotations
 
@@ -25,21 +25,21 @@ from pyswarm.images.references import serving_host
 
 T = TypeVar("T")
 _AHEAD = 16 * 1024 * 1024
-"""Bytes of files that are asked for before the first of them is there."""
+"""Maximum bytes of file data requested ahead of what has been received."""
 _GO_DIRECTORY, _GO_LINK = 1 << 31, 1 << 27
 _GO_SPECIAL = (1 << 26) | (1 << 25) | (1 << 24)
-"""Devices, pipes and sockets, in Go's file modes: of no use to a build."""
+"""Go's file mode bits for devices, pipes and sockets, which a build has no use for."""
 _GO_BITS = ((1 << 23, stat.S_ISUID), (1 << 22, stat.S_ISGID), (1 << 20, stat.S_ISVTX))
 
 
 class Session:
-    """One client, while its build goes on."""
+    """One client's session during its build."""
 
     def __init__(self, channel: grpc.aio.Channel) -> None:
         self._channel = channel
 
     async def login(self, registry: str) -> tuple[str, str]:
-        """The user's name and password for a registry's domain; "" twice without."""
+        """Return the user name and password for a registry's domain, or ("", "") if the client has none."""
         host = serving_host(registry)
         answer = await self._ask(
             "/moby.filesync.v1.Auth/Credentials", pb.CredentialsRequest(host=host), pb.CredentialsResponse
@@ -47,21 +47,21 @@ class Session:
         return (answer.username, answer.secret) if answer is not None else ("", "")
 
     async def secret(self, id: str) -> bytes | None:
-        """A secret; None when the client has none of that name."""
+        """Return a secret, or None if the client has none with that id."""
         answer = await self._ask(
             "/moby.buildkit.secrets.v1.Secrets/GetSecret", pb.GetSecretRequest(id=id), pb.GetSecretResponse
         )
         return answer.data if answer is not None else None
 
     async def has_agent(self, id: str) -> bool:
-        """Whether the client offers an SSH agent of that name."""
+        """Return whether the client offers an SSH agent with that id."""
         return (
             await self._ask("/moby.sshforward.v1.SSH/CheckAgent", pb.CheckAgentRequest(id=id), pb.Empty)
             is not None
         )
 
     async def join_agent(self, id: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Lead a connection to that agent, until one side ends."""
+        """Forward a connection to that SSH agent until either side closes it."""
         call = self._channel.stream_stream(
             "/moby.sshforward.v1.SSH/ForwardAgent", pb.Bytes.SerializeToString, pb.Bytes.FromString
         )(None, metadata=(("buildkit.ssh.id", id),))
@@ -78,13 +78,13 @@ class Session:
         try:
             await first_result(questions(), answers())
         except (ConnectionError, asyncio.InvalidStateError, grpc.aio.AioRpcError):
-            pass  # the step that asked finds its connection closed
+            pass  # the build step sees its connection closed
         finally:
             call.cancel()
             writer.close()
 
     async def upload(self, place: str) -> AsyncGenerator[bytes]:
-        """What the client reads from its standard input, which it names by a URL's path."""
+        """Stream the context that the client reads from its standard input, identified by a URL path."""
         call = self._channel.stream_stream(
             "/moby.upload.v1.Upload/Pull", pb.Bytes.SerializeToString, pb.Bytes.FromString
         )(None, metadata=(("urlpath", place),))
@@ -92,25 +92,27 @@ class Session:
             while isinstance(piece := await call.read(), pb.Bytes):
                 yield piece.data
         except grpc.aio.AioRpcError as error:
-            raise Invalid(f"the client does not send the build's context: {error.details()}") from None
+            raise Invalid(f"the client failed to send the build context: {error.details()}") from None
         finally:
             call.cancel()
 
     async def _ask(self, method: str, request: Any, response: Any) -> Any:
-        """The answer; None where the client does not offer that, or has nothing."""
+        """Make a unary call and return the response, or None if the client does not offer the method or has no
+        result."""
         call = self._channel.unary_unary(method, type(request).SerializeToString, response.FromString)
         try:
             return await call(request)
         except grpc.aio.AioRpcError as error:
             if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED):
-                raise Unavailable("the client has gone away") from None
+                raise Unavailable("the client has disconnected") from None
             return None
 
     async def files(
         self, directory: str, *, include: Sequence[str] = (), exclude: Sequence[str] = ()
     ) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
-        """The entries of one of the client's directories (`context`, `dockerfile`), in its order: each first with the
-        beginning of its data, then, as often as it takes, with more. Raises Invalid with the client's reason."""
+        """Yield the entries of one of the client's directories (`context`, `dockerfile`), in the client's order. Each
+        entry is yielded once to start it, then again for each chunk of its data. Raises Invalid with the client's
+        error."""
         call = self._channel.stream_stream(
             "/moby.filesync.v1.FileSync/DiffCopy", pb.Packet.SerializeToString, pb.Packet.FromString
         )(None, metadata=_metadata(directory, include, exclude))
@@ -119,7 +121,7 @@ class Session:
                 async for entry in entries:
                     yield entry
         except grpc.aio.AioRpcError as error:
-            raise Invalid(f"the client does not send its {directory}: {error.details()}") from None
+            raise Invalid(f"the client failed to send its {directory}: {error.details()}") from None
         finally:
             call.cancel()
 
@@ -134,7 +136,7 @@ def _metadata(directory: str, include: Sequence[str], exclude: Sequence[str]) ->
 
 
 class _Transfer:
-    """The files of one directory on their way."""
+    """The transfer of one directory's files."""
 
     def __init__(self, call: Any) -> None:
         self._call = call
@@ -142,7 +144,7 @@ class _Transfer:
         self._data: dict[int, asyncio.Queue[bytes]] = {}
 
     async def entries(self) -> AsyncGenerator[tuple[tarfile.TarInfo, bytes]]:
-        """When everything is here, it says so, and hears it."""
+        """Yield all entries, then exchange the final packets with the client."""
         async with (
             run_concurrently(self._receive()) as (receiving,),
             aclosing(self._entries(receiving)) as entries,
@@ -153,7 +155,7 @@ class _Transfer:
             await receiving
 
     async def _receive(self) -> None:
-        """Sort what comes, until the client has said that it is done."""
+        """Dispatch incoming packets until the client signals that it is done."""
         number = 0
         while isinstance(packet := await self._call.read(), pb.Packet):
             if packet.type == pb.Packet.STAT and packet.HasField("stat"):
@@ -169,17 +171,17 @@ class _Transfer:
                 raise Invalid(f"the client cannot send a file: {packet.data.decode(errors='replace')}")
             elif packet.type == pb.Packet.FIN:
                 return
-        raise Invalid("the client ended before it had sent all files")
+        raise Invalid("the client disconnected before it had sent all files")
 
     async def _next(self, queue: asyncio.Queue[T], receiving: asyncio.Future[None]) -> T:
-        """The queue's next entry; raises what ended the transfer if none will come."""
+        """Return the queue's next item. If none will come, raise the error that ended the transfer."""
         if not queue.empty():
             return queue.get_nowait()
         async with run_concurrently(queue.get()) as (waiting,):
             await until_first(waiting, receiving)
             if not waiting.done():
                 receiving.result()
-                raise Invalid("the client ended before it had sent all files")
+                raise Invalid("the client disconnected before it had sent all files")
             return waiting.result()
 
     async def _entries(
@@ -208,7 +210,7 @@ class _Transfer:
 
 
 def _has_data(found: pb.Stat) -> bool:
-    """Whether it is a file of its own: a further name of one says which."""
+    """Return whether the entry is a regular file with data of its own. A hard link only names its target."""
     return not found.mode & (_GO_DIRECTORY | _GO_LINK | _GO_SPECIAL) and not found.linkname
 
 
@@ -230,7 +232,7 @@ def _entry(found: pb.Stat) -> tarfile.TarInfo | None:
 
 
 async def packed(entries: AsyncIterator[tuple[tarfile.TarInfo, bytes]]) -> AsyncGenerator[bytes]:
-    """The entries as a tar archive, in pieces. A file that changes meanwhile keeps the length that was named."""
+    """Stream the entries as a tar archive. A file that changes meanwhile is cut or padded to its announced size."""
     left = 0
     padding = b""
     async for info, data in entries:
@@ -245,7 +247,7 @@ async def packed(entries: AsyncIterator[tuple[tarfile.TarInfo, bytes]]) -> Async
 
 
 async def read(entries: AsyncIterator[tuple[tarfile.TarInfo, bytes]]) -> dict[str, bytes]:
-    """The files' contents by their names: for a few small ones."""
+    """Read the files into a dict by name. Suitable only for a few small files."""
     found: dict[str, io.BytesIO] = {}
     async for info, data in entries:
         if info.isfile():

@@ -1,8 +1,7 @@
-"""gRPC over connections that were taken from HTTP: on /grpc the client calls us, on /session we call the client.
+"""gRPC over connections hijacked from HTTP. On /grpc the client calls us; on /session we call the client.
 
-gRPC opens its own sockets. So each of these connections is joined, byte by byte, to one on a socket in a directory that
-nobody else can open.
-"""
+gRPC insists on opening its own sockets, so each hijacked connection is proxied, byte for byte, to a Unix socket in a
+private directory."""
 
 from __future__ import annotations
 
@@ -21,11 +20,11 @@ from pyswarm.errors import Unavailable
 
 CHUNK = 64 * 1024
 CALLBACK = 10.0
-"""Seconds that gRPC has to connect to a socket of ours."""
+"""Seconds to wait for gRPC to connect to our socket."""
 
 
 class Hijacked:
-    """A connection that speaks HTTP/2 from now on."""
+    """A hijacked connection that now speaks HTTP/2."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
@@ -33,11 +32,11 @@ class Hijacked:
         self._over = asyncio.Event()
 
     async def ended(self) -> None:
-        """Until one side has ended the connection."""
+        """Wait until either side has closed the connection."""
         await self._over.wait()
 
     async def join(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Pass everything on, both ways, until one side ends."""
+        """Copy data in both directions until either side closes."""
         try:
             async with run_concurrently(_pour(self._reader, writer), _pour(reader, self._writer)) as ways:
                 await until_first(*ways)
@@ -46,7 +45,7 @@ class Hijacked:
             writer.close()
 
     def close(self) -> Taken:
-        """The handler's answer."""
+        """Close the connection and return the response for the handler to return."""
         self._writer.close()
         return Taken()
 
@@ -60,7 +59,8 @@ async def _pour(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 @asynccontextmanager
 async def calling(connection: Hijacked, run: Path) -> AsyncGenerator[grpc.aio.Channel]:
-    """A channel to the gRPC server that the client has put on its connection; `run` is for our socket."""
+    """Open a channel to the gRPC server that the client runs on its connection. `run` is the directory for our
+    socket."""
     with tempfile.TemporaryDirectory(dir=run, prefix="grpc-") as directory:
         path = Path(directory) / "socket"
         joined = asyncio.Event()
@@ -78,7 +78,7 @@ async def calling(connection: Hijacked, run: Path) -> AsyncGenerator[grpc.aio.Ch
                 await joined.wait()
             yield channel
         except TimeoutError:
-            raise Unavailable("the client's session does not answer") from None
+            raise Unavailable("the client's session is not responding") from None
         finally:
             await channel.close(None)
             server.close()

@@ -1,1 +1,1 @@
-"""Containers by docker's names: looking at them, their life, their files, commands in them."""
+"""The Engine API's container routes: inspection, lifecycle, files and exec."""

@@ -1,8 +1,8 @@
-"""Files of containers on this machine: the agent's program and this process hand them over at a socket of their own.
+"""Transfers files of local containers directly between this process and the agent's archive helper, over a dedicated
+socket.
 
-By way of the managers, as they come from other nodes, they would be packed into messages three times. An upload in
-chunks, as docker's command line sends it, does not even pass through here: the program is lent the client's connection.
-"""
+Going through the managers, as transfers from other nodes do, would pack the data into messages three times. A chunked
+upload, which is what the Docker CLI sends, bypasses this process too: the helper borrows the client's connection."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ from pyswarm.concurrency import filled, run_concurrently, until_first
 from pyswarm.remote import node_client
 
 CHUNK = 256 << 10
-"""Bytes that are handed on at a time: less wakes the other side too often, more leaves the processor's cache."""
+"""Bytes passed on at a time. Smaller chunks wake the other side too often; larger ones fall out of the CPU cache."""
 BUFFER = 1 << 20
-"""Bytes that a socket holds, so that neither side waits for the other."""
+"""Socket buffer size in bytes, large enough that neither side waits for the other."""
 
 
 async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bool:
-    """Answer with an archive. False when the agent has not come with it, and nothing was answered: an older one knows
-    messages alone. What fails before the first byte is an error as any other."""
+    """Respond with an archive. Returns False, without responding, if the agent did not connect (older agents only
+    support messages). A failure before the first byte is a normal error response."""
     async with _meeting(call, asked) as (connection, answer):
         if connection is None:
             return False
@@ -44,7 +44,7 @@ async def read(call: Call, response: web.StreamResponse, asked: ReadFiles) -> bo
 async def _send_on(call: Call, response: web.StreamResponse, connection: socket.socket) -> None:
     loop = asyncio.get_running_loop()
     client = call.request.get_extra_info("socket")
-    if client is not None and client.family == socket.AF_UNIX:  # TCP's buffers grow by themselves
+    if client is not None and client.family == socket.AF_UNIX:  # TCP buffers grow automatically
         client.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER)
     while data := await loop.sock_recv(connection, CHUNK):
         await response.prepare(call.request)
@@ -52,7 +52,7 @@ async def _send_on(call: Call, response: web.StreamResponse, connection: socket.
 
 
 async def write(call: Call, asked: WriteFiles) -> bool:
-    """Unpack the request's body. False when the agent has not come for it (see `read`), and nothing was read."""
+    """Unpack the request body. Returns False, without reading it, if the agent did not connect (see `read`)."""
     async with _meeting(call, asked) as (connection, answer):
         if connection is None:
             return False
@@ -63,9 +63,10 @@ async def write(call: Call, asked: WriteFiles) -> bool:
 
 
 async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int] | None) -> None:
-    """See `node_agent.archive.streams.handed_over`. To pass a body on takes as long as to unpack it."""
+    """Send the body, or lend the client's connection, to the helper (see `node_agent.archive.streams.handed_over`).
+    Forwarding a body takes as long as unpacking it."""
     loop = asyncio.get_running_loop()
-    with suppress(ConnectionError):  # it has given up, and the agent says why
+    with suppress(ConnectionError):  # the helper gave up, and the agent reports why
         try:
             socket.send_fds(connection, [b"\0"], [] if chunked is None else [chunked[1]])
             if chunked is not None:
@@ -81,7 +82,8 @@ async def _feed(call: Call, connection: socket.socket, chunked: tuple[bytes, int
 async def _meeting(
     call: Call, asked: ReadFiles | WriteFiles
 ) -> AsyncGenerator[tuple[socket.socket | None, Awaitable[object]]]:
-    """Ask the agent to come to a socket: its connection, None where it has answered without coming; and its answer."""
+    """Ask the agent to connect to a new socket. Yields its connection (None if it replied without connecting) and its
+    pending reply."""
     async with _listening(call.backend.config.run) as (name, listening):
         question = node_client.ask(call.client, replace(asked, socket=name))
         async with run_concurrently(question, _accepted(listening)) as (answer, coming):
@@ -99,7 +101,7 @@ async def _accepted(listening: socket.socket) -> socket.socket:
 
 @asynccontextmanager
 async def _listening(directory: Path) -> AsyncGenerator[tuple[str, socket.socket]]:
-    """A socket for root alone, and its name."""
+    """Listen on a socket that only root can use, and yield its name and the socket."""
     path = directory / f"{secrets.token_hex(8)}.files"
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listening:
         try:

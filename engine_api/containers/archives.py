@@ -1,4 +1,4 @@
-"""`docker cp` and `docker export`: files out of containers and into them, whether they run or not."""
+"""`docker cp` and `docker export`: copy files out of and into containers, running or stopped."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ STAT = "X-Docker-Container-Path-Stat"
 def _path(call: Call) -> str:
     path = call.text("path")
     if not path:
-        raise Invalid("path: name a file or directory of the container")
+        raise Invalid("path is required: specify a file or directory in the container")
     return path
 
 
 def reached(container: Container) -> Container:
-    """A container whose files can be had: one that runs, or one made by hand. Raises Conflict."""
+    """Return the container if its files are accessible, that is, if it is running or standalone. Raises Conflict."""
     if container.service is None:
         live(container)
     return container
@@ -48,7 +48,7 @@ def _named(call: Call) -> Generator[None]:
 
 
 async def _stat(call: Call, container: Container) -> dict[str, str]:
-    """The header that describes the path. Raises NotFound."""
+    """Return the header that describes the path. Raises NotFound."""
     with _named(call):
         asked = StatFile(**container.reference(), path=_path(call))
         found = await node_client.ask(call.client, asked, node=container.node)
@@ -69,7 +69,7 @@ async def get(call: Call) -> web.StreamResponse:
 
 
 async def export(call: Call) -> web.StreamResponse:
-    """All files of a container, without those of its volumes."""
+    """Export a container's file system, without its volumes."""
     container = reached(await find(call.client, call.part("id")))
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
     in_container(call, container, "export")
@@ -93,7 +93,7 @@ async def put(call: Call) -> web.Response:
     container = reached(await find(call.client, call.part("id")))
     any_kind = _is_here(call, container) and not call.flag(
         "noOverwriteDirNonDir"
-    )  # other agents may be older
+    )  # agents on other nodes may be older
     asked = WriteFiles(
         **container.reference(), path=_path(call), keep=call.flag("copyUIDGID"), any_kind=any_kind
     )

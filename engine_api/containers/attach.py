@@ -1,4 +1,4 @@
-"""Joining clients to the streams of a container's own process: over a raw connection, or a WebSocket."""
+"""Attaches clients to the streams of a container's main process, over a raw connection or a WebSocket."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ from pyswarm.remote.terminal_session import Session, TerminalUser
 from pyswarm.specs import ContainerSpec
 
 LAST_WORDS = 1.0
-"""Seconds for what a client has sent to reach the process, and to be answered, when the client leaves."""
+"""Seconds allowed, when a client leaves, for its input to reach the process and for the reply to come back."""
 
 
 class Attached:
-    """The clients at containers, and those that wait for a container to start."""
+    """The clients attached to each container, including those waiting for it to start."""
 
     def __init__(self) -> None:
         self._sessions: dict[str, list[Session]] = {}
@@ -54,7 +54,7 @@ KEY = web.AppKey("attached", Attached)
 
 
 async def attach(call: Call) -> web.StreamResponse:
-    """To a container that does not run yet, as soon as it is started."""
+    """Attach to a container. If it is not running yet, attach as soon as it starts."""
     container = await _attachable(call)
     wanted = {name for name in ("stdout", "stderr") if call.flag(name)}
     connection = Connection(call.request, terminal=container.spec.container.tty, wanted=wanted)
@@ -63,7 +63,7 @@ async def attach(call: Call) -> web.StreamResponse:
 
 
 async def attach_socket(call: Call) -> web.StreamResponse:
-    """The same over a WebSocket, for browsers: what comes out is not in frames."""
+    """Attach over a WebSocket, for browsers. The output is not framed."""
     container = await _attachable(call)
     socket = web.WebSocketResponse()
     await socket.prepare(call.request)
@@ -73,10 +73,10 @@ async def attach_socket(call: Call) -> web.StreamResponse:
 
 
 async def _attachable(call: Call) -> Container:
-    """Raises NotFound, Conflict."""
+    """Return the container if it can be attached to. Raises NotFound or Conflict."""
     container = await find(call.client, call.part("id"))
     if not container.running and container.service is None:
-        raise Conflict(f"container {container.name} does not run any more")
+        raise Conflict(f"container {container.name} is no longer running")
     Keys(call.text("detachKeys") or DETACH_KEYS)
     if container.state == "paused":
         raise Conflict(f"container {call.part('id')} is paused, unpause the container before attach")
@@ -85,7 +85,7 @@ async def _attachable(call: Call) -> Container:
 
 async def _join(call: Call, container: Container, peer: TerminalUser, *, stream: bool) -> None:
     if call.flag("logs"):
-        await _say_again(call.client, container, peer)
+        await _replay_logs(call.client, container, peer)
     in_container(call, container, "attach")
     if not stream:
         return
@@ -95,15 +95,15 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
     attached.add(container.id, session)
     heard, since = Heard(peer), call.backend.clock.now()
     try:
-        task = live(container) if container.running else await _coming(call.client, container)
+        task = live(container) if container.running else await _wait_for_start(call.client, container)
         if task is not None:
             stdin = call.flag("stdin") and spec.open_stdin
             wish = ExecStart(task=task.id, attach=True, stdin=stdin, tty=spec.tty)
-            with suppress(PyswarmError):  # it ended before anybody could listen: `start` and `wait` say how
+            with suppress(PyswarmError):  # it exited before we could attach: `start` and `wait` report how
                 try:
                     await _talk(session.talk(call.client, wish, heard, keys), heard, spec)
                 except Unavailable:
-                    await _go_on(call.client, container, heard, since)
+                    await _resume_from_logs(call.client, container, heard, since)
                 if keys is not None and keys.complete:
                     in_container(call, container, "detach")
     finally:
@@ -111,8 +111,8 @@ async def _join(call: Call, container: Container, peer: TerminalUser, *, stream:
 
 
 async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: ContainerSpec) -> None:
-    """Until the process ends. Where its input stays open, a client also leaves by closing its own: `echo x | docker
-    attach`."""
+    """Run the session until the process exits. If the container's stdin stays open, a client can also leave by closing
+    its own: `echo x | docker attach`."""
     if spec.stdin_once or spec.tty:
         await talking
         return
@@ -124,28 +124,28 @@ async def _talk(talking: Coroutine[None, None, int], heard: Heard, spec: Contain
 
 
 class Heard:
-    """A client, and how many bytes of each stream it was sent."""
+    """Wraps a client and counts the bytes sent to it on each stream."""
 
     def __init__(self, peer: TerminalUser) -> None:
         self._peer = peer
         self.sent: Counter[str] = Counter()
         self.silent = asyncio.Event()
-        """Its input has ended."""
+        """Set when the client's input has ended."""
 
     async def write(self, stream: str, data: bytes) -> None:
         self.sent[stream] += len(data)
         await self._peer.write(stream, data)
 
     async def read(self) -> bytes:
-        """See Person."""
+        """Read the client's input (see `TerminalUser`)."""
         data = await self._peer.read()
         if not data:
             self.silent.set()
         return data
 
 
-async def _go_on(client: Client, container: Container, heard: Heard, since: float) -> None:
-    """Another manager leads, and the way to the process is cut: the rest of what it says comes from its logs."""
+async def _resume_from_logs(client: Client, container: Container, heard: Heard, since: float) -> None:
+    """Continue the output from the container's logs after a leader change has cut the connection to the process."""
     known = Counter(heard.sent)
     now = await find(client, container.id)
     async with aclosing(followed(client, now, replace(_logs_of(now), follow=True, since=since))) as messages:
@@ -161,15 +161,15 @@ def _logs_of(container: Container) -> LogsRequest:
     return LogsRequest(services=(container.id,)) if by_hand else LogsRequest(tasks=(container.id,))
 
 
-async def _say_again(client: Client, container: Container, peer: TerminalUser) -> None:
-    """What the container has said so far."""
+async def _replay_logs(client: Client, container: Container, peer: TerminalUser) -> None:
+    """Send the client the container's output so far."""
     async for message in client.logs(_logs_of(container)):
         if not message.warning:
             await peer.write(message.stream, message.data)
 
 
-async def _coming(client: Client, container: Container) -> Task | None:
-    """The task that a container is started as, once it can be attached to; None should it not come to that."""
+async def _wait_for_start(client: Client, container: Container) -> Task | None:
+    """Wait for the container's next task to become attachable and return it, or None if it never does."""
     async with aclosing(changes(client, "task", "service", container.id)) as events:
         async for event in events:
             task = event.object.task
@@ -184,9 +184,9 @@ async def _coming(client: Client, container: Container) -> Task | None:
 
 async def resize(call: Call) -> web.Response:
     container, size = await find(call.client, call.part("id")), call.size()
-    if not call.request.app[KEY].at(container.id):  # of one that a client waits for, the size is remembered
+    if not call.request.app[KEY].at(container.id):  # a waiting client's session remembers the size itself
         asked = Resize(task=live(container).id, rows=size[0], cols=size[1])
-        with suppress(Invalid, NotFound):  # its agent is older, or it has ended since
+        with suppress(Invalid, NotFound):  # the agent is older, or the container has exited
             await node_client.ask(call.client, asked, node=container.node)
     for session in call.request.app[KEY].at(container.id):
         await session.resize(*size)

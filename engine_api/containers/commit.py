@@ -1,4 +1,4 @@
-"""POST /commit: an image of a container, with the configuration that it has."""
+"""POST /commit: creates an image from a container and its configuration."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _HEALTH_TIMES = {"Interval": "interval", "Timeout": "timeout", "StartPeriod": "s
 
 
 async def commit(call: Call) -> web.Response:
-    """The image is on the container's node."""
+    """Commit a container. The image is created on the container's node."""
     container = reached(await find(call.client, call.text("container")))
     asked = as_object(await call.body(), "body")
     image = await image_of(call.client, container)
@@ -52,7 +52,7 @@ async def commit(call: Call) -> web.Response:
 
 
 def _merged(config: Json, asked: Json) -> Json:
-    """With what a client says of the image's configuration."""
+    """Merge the configuration that the client sent over the container's."""
     found = {**config, **{name: value for name, value in asked.items() if value}}
     found["Env"] = [*as_texts(config.get("Env"), "Env"), *as_texts(asked.get("Env"), "Env")]
     for name in ("Labels", *_SETS):
@@ -61,7 +61,7 @@ def _merged(config: Json, asked: Json) -> Json:
 
 
 def instructions(config: Json, image: Json) -> Sequence[str]:
-    """The lines of a Dockerfile that lead from the configuration of one image to another; pure."""
+    """Return the Dockerfile instructions that turn the configuration `image` into `config`."""
     lines: list[str] = []
     for name, word in (("Entrypoint", "ENTRYPOINT"), ("Cmd", "CMD")):
         if (config.get(name) or []) != (image.get(name) or []) or (lines and name == "Cmd"):
@@ -97,11 +97,9 @@ def _health(check: Json) -> Sequence[str]:
 
 
 def _quoted(text: str) -> str:
-    """As a Dockerfile takes it for nothing but text. Raises Invalid for what it cannot say."""
+    """Quote text so that a Dockerfile takes it literally. Raises Invalid if that is impossible."""
     if "\n" in text:
-        raise Invalid(
-            f"an image cannot have {text!r} in its configuration: a line of a Dockerfile has no line breaks"
-        )
+        raise Invalid(f"the image configuration cannot contain {text!r}: line breaks are not allowed")
     for mark in ("\\", '"', "$"):
         text = text.replace(mark, f"\\{mark}")
     return f'"{text}"'

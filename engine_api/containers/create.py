@@ -1,4 +1,4 @@
-"""POST /containers/create: from what `docker run` asks for to the record of a container on this manager's node."""
+"""POST /containers/create: turns a `docker run` request into the record of a container on this manager's node."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def create(call: Call) -> web.Response:
     body = as_object(await call.body(), "body")
     image = as_text(body.get("Image"), "Image")
     if not image:
-        raise Invalid("no image was said: name one in Image")
+        raise Invalid("no image specified: set the field Image")
     known = await _image(call.client, image)
     platforms.check(image, known, platforms.read(call.texts("platform")))
     node = call.backend.config.node_id
@@ -56,13 +56,14 @@ async def create(call: Call) -> web.Response:
         async with naming.taking(call.client, name):
             id = await _recorded(call.client, spec)
     except NotFound as error:
-        raise Invalid(str(error)) from None  # at a 404 docker's client pulls the image, whatever is missing
+        raise Invalid(str(error)) from None  # on any 404, the Docker client would try to pull the image
     await _make_volumes(call, spec)
     return answer({"Id": id, "Warnings": validation.warnings(host)}, 201)
 
 
 async def _recorded(client: Client, spec: ServiceSpec) -> str:
-    """The id of the new container. One that only lingers gives way to it. Raises Conflict."""
+    """Create the container's record and return its id. An exited auto-remove container of the same name is removed
+    first. Raises Conflict."""
     try:
         return (await client.create(spec, resolve_image="never")).id
     except Conflict:
@@ -72,8 +73,8 @@ async def _recorded(client: Client, spec: ServiceSpec) -> str:
 
 
 async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
-    """Have the node's own volumes of a container there before its start, as docker has. Those of the cluster, and those
-    with options, are made then; so are all, should the node not do it now."""
+    """Create a container's plain local volumes before it starts, as Docker does. Cluster volumes and volumes with
+    options are created at start, as is any that the node fails to create now."""
     plain = [each for each in spec.task.container.mounts if each.type == "volume" and each.source]
     plain = [each for each in plain if each.volume_driver is None or not each.volume_driver.options]
     if not plain:
@@ -87,7 +88,7 @@ async def _make_volumes(call: Call, spec: ServiceSpec) -> None:
 
 
 async def _image(client: Client, name: str) -> Json:
-    """The image on this node. Raises NotFound in docker's words, at which its clients pull it."""
+    """Inspect the image on this node. Raises NotFound with Docker's message, which makes its clients pull the image."""
     try:
         return await node_client.ask(client, InspectImage(name=name))
     except NotFound:
@@ -95,8 +96,8 @@ async def _image(client: Client, name: str) -> Json:
 
 
 async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:
-    """With the cluster's log driver, and its options, where a client names options alone. Raises Invalid for one that
-    this node has not."""
+    """Fill in the cluster's default log driver and options if the client gave only options. Raises Invalid for a driver
+    that this node lacks."""
     driver = spec.task.log_driver
     if driver is None or driver.name:
         known = (await client.get(Node, "self")).description.plugins if driver is not None else ()
@@ -109,8 +110,8 @@ async def _with_log_driver(client: Client, spec: ServiceSpec) -> ServiceSpec:
 
 
 def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
-    """With names for the volumes that have none, so that they are the container's as long as it is there. Those of a
-    container that is removed at its end go with its task."""
+    """Give anonymous volumes names, so that they last as long as the container. Those of an auto-remove container stay
+    unnamed and are removed with its task."""
     if spec.standalone == "remove":
         return spec
     ids, container = RandomIds(), spec.task.container
@@ -124,8 +125,8 @@ def _with_own_volumes(spec: ServiceSpec) -> ServiceSpec:
 
 
 async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:
-    """With the other containers that it names as nodes know them: whose network it shares, whose volumes it has, and
-    to which it is linked. Raises NotFound."""
+    """Resolve references to other containers (shared network namespace, volumes-from and links) to the form that nodes
+    expect. Raises NotFound."""
     container = spec.task.container
     kind, _, ref = container.network_mode.partition(":")
     if kind == "container":
@@ -145,8 +146,8 @@ async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:
 
 
 async def linked(client: Client, links: Sequence[str], *, strict: bool = False) -> tuple[str, ...]:
-    """Links to containers by their names. One that is not there is an error on the usual network alone (`strict`): on
-    others it is found when it comes."""
+    """Resolve links to container names. A missing container is an error only on the default network (`strict`); on
+    other networks it is resolved when it appears."""
     found: list[str] = []
     for link in links:
         name, _, alias = link.partition(":")

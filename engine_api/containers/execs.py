@@ -1,4 +1,4 @@
-"""Commands in containers that run: POST /containers/ID/exec makes one, /exec/ID/start runs it."""
+"""Exec in running containers: POST /containers/ID/exec creates an exec instance, and /exec/ID/start runs it."""
 
 from __future__ import annotations
 
@@ -30,31 +30,32 @@ from pyswarm.remote.terminal_session import Session
 from pyswarm.status.container_state import not_started
 
 KEPT = 1_000
-"""Commands that are remembered, with how they ended."""
+"""Number of exec instances remembered, with their exit codes."""
 NOT_STARTED = 126
-"""The exit code of a command that its node has refused."""
+"""Exit code of a command that its node refused to start."""
 AFTER_THE_HEAD = 0.2
-"""Seconds before a refusal is written: docker-py loses what it reads together with the answer's head."""
+"""Seconds to wait before writing an error, because docker-py loses data that arrives together with the response
+headers."""
 _ATTACHED = {"stdout": "AttachStdout", "stderr": "AttachStderr"}
 
 
 @dataclass(slots=True)
 class Exec:
-    """A command, before, while and after it runs."""
+    """An exec instance, before, during and after its run."""
 
     id: str
     container: Container
     start: ExecStart
     keys: str
     streams: Sequence[str]
-    """Those of stdout and stderr that its client wants."""
+    """The streams (stdout, stderr) that the client attaches to."""
     session: Session = field(default_factory=Session)
     running: bool = False
     exit_code: int | None = None
 
 
 class Execs:
-    """The commands that this manager was asked for. They are forgotten with it, as dockerd's are."""
+    """The exec instances created through this manager. Like dockerd's, they are kept only in memory."""
 
     def __init__(self) -> None:
         self._detached = Background()
@@ -69,10 +70,10 @@ class Execs:
         return made
 
     async def detach(self, client: Client, asked: Exec) -> None:
-        """Start a command and leave it to itself: it goes on without this process. Returns when it runs, or could not
-        be started."""
+        """Start a detached command, which keeps running without this process. Returns once it is running or has failed
+        to start."""
         begun = asyncio.Event()
-        work = self._detached.start(_left_alone(client, asked, begun), f"exec {asked.id}")
+        work = self._detached.start(_run_detached(client, asked, begun), f"exec {asked.id}")
         asked.running = True
         async with run_concurrently(begun.wait()) as (waiting,):
             await until_first(work, waiting)
@@ -80,7 +81,7 @@ class Execs:
             work.result()
 
     def unended(self, id: str) -> list[str]:
-        """Of the container with this id."""
+        """Return the ids of the container's exec instances that have not exited."""
         return [
             each.id for each in self._known.values() if each.container.id == id and each.exit_code is None
         ]
@@ -128,19 +129,20 @@ async def create(call: Call) -> web.Response:
 
 
 async def _user_problem(client: Client, task: Task, user: str) -> str:
-    """An older agent does not say: it refuses the command when that is started."""
+    """Return why the user is invalid in the container, or "". An older agent cannot check, and refuses the command at
+    start instead."""
     with suppress(PyswarmError):
         return await node_client.ask(client, CheckUser(task=task.id, user=user), node=task.node_id)
     return ""
 
 
 def _told(argv: Sequence[str]) -> str:
-    """A command as docker's events have it: with a blank after the program, whatever follows."""
+    """Format a command as Docker's events do, always with a space after the program."""
     return f"{argv[0]} {' '.join(argv[1:])}"
 
 
 def _size(value: object) -> tuple[int, int]:
-    """[rows, columns]"""
+    """Parse a ConsoleSize into (rows, columns)."""
     found = as_list(value, "ConsoleSize")
     return (as_int(found[0], "ConsoleSize"), as_int(found[1], "ConsoleSize")) if len(found) == 2 else (0, 0)
 
@@ -162,7 +164,7 @@ async def start(call: Call) -> web.StreamResponse:
     if as_bool(body.get("Detach"), "Detach"):
         await call.request.app[KEY].detach(call.client, asked)
         return done()
-    # Whether there are frames is said here; whether the command has a terminal was said before.
+    # This Tty decides whether the output is framed; whether the command has a terminal was set at create.
     connection = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"), wanted=asked.streams)
     asked.running = True
     keys = Keys(asked.keys or DETACH_KEYS) if asked.start.tty else None
@@ -170,7 +172,7 @@ async def start(call: Call) -> web.StreamResponse:
         asked.exit_code = await asked.session.talk(call.client, asked.start, connection, keys)
         if keys is not None and keys.complete:
             in_container(call, asked.container, "exec_detach", execID=asked.id)
-    except PyswarmError as error:  # too late for a status
+    except PyswarmError as error:  # the status has already been sent
         asked.exit_code = None if isinstance(error, Unavailable) else NOT_STARTED
         await asyncio.sleep(AFTER_THE_HEAD)
         await connection.write(next(iter(asked.streams), ""), f"{error}\r\n".encode())
@@ -181,8 +183,8 @@ async def start(call: Call) -> web.StreamResponse:
     return connection.close()
 
 
-async def _left_alone(client: Client, asked: Exec, begun: asyncio.Event) -> None:
-    """Hear of a detached command's start, and of its end."""
+async def _run_detached(client: Client, asked: Exec, begun: asyncio.Event) -> None:
+    """Run a detached command, setting `begun` when it starts and recording its exit code."""
 
     async def inputs() -> AsyncIterator[ExecInputMessage]:
         yield ExecInputMessage(start=asked.start, kind="start")

@@ -1,8 +1,8 @@
-"""What a client asked for that a container's spec has no words for; pure.
+"""Stores the parts of a create request that a container's spec cannot express. Pure.
 
-`inspect` gives back what went into `create`, whatever became of it: which port was exposed, whether a restart policy
-was `always` or `unless-stopped`, how a tmpfs was written. Where the spec says the same by itself, nothing is kept.
-"""
+`inspect` must return what was passed to `create`, whatever became of it: which port was exposed, whether the restart
+policy was `always` or `unless-stopped`, how a tmpfs was written. Nothing is stored if the spec already yields the same
+value."""
 
 from __future__ import annotations
 
@@ -17,27 +17,28 @@ CONFIG = (
     *("ArgsEscaped", "AttachStderr", "AttachStdin", "AttachStdout", "ExposedPorts", "MacAddress"),
     *("NetworkDisabled", "OnBuild", "Shell", "StdinOnce", "StopTimeout", "Volumes"),
 )
-"""Fields of the container's own Config. The others are put together from the image's and the client's."""
+"""Config fields that belong to the container itself. The others are merged from the image's and the client's values."""
 
 
 DEFAULTS = ("IpcMode", "MemorySwap", "ShmSize")
-"""Fields that are shown with what applies where nothing was asked for."""
+"""Fields that show their effective default when the client did not set them."""
 ENDPOINT = ("IPAMConfig", "Links")
-"""Fields of an endpoint that its attachment does not say in whole."""
+"""Endpoint fields that a network attachment does not fully capture."""
 
 
 def leftover(body: Json, shown: Json) -> str:
-    """What the body of `POST /containers/create` says and `inspect` would not, as JSON; "" for nothing."""
+    """Return, as JSON, the fields of a `POST /containers/create` body that `inspect` would not show; "" if there are
+    none."""
     endpoints: Mapping[str, Json] = (body.get("NetworkingConfig") or {}).get("EndpointsConfig") or {}
     places: Mapping[str, Json] = shown["NetworkSettings"]["Networks"]
     spelled = {name.lower(): name for name in shown["HostConfig"]}
     host = {spelled.get(name.lower(), name): value for name, value in (body.get("HostConfig") or {}).items()}
     if (host.get("NetworkMode") or "").partition(":")[0] in ("default", "container"):
-        del host["NetworkMode"]  # is shown by the network's name, or the container's id
+        del host["NetworkMode"]  # shown as the network's name or the container's id instead
     kept = {
         "Config": _different({name: body.get(name) for name in CONFIG}, shown["Config"]),
         "HostConfig": {
-            # The spec has one list for both, and for the volumes without a name.
+            # The spec keeps both, and anonymous volumes, in one list.
             **{name: None for name in ("Binds", "Mounts") if shown["HostConfig"][name]},
             **_different(host, {**shown["HostConfig"], "Binds": None, "Mounts": None}),
         },
@@ -58,13 +59,13 @@ def _different(asked: Json, shown: Json) -> dict[str, Any]:
         for name, value in asked.items()
         if value is not None
         and value != shown.get(name)
-        and name != "LogConfig"  # without a name it is the default's
+        and name != "LogConfig"  # without a name it configures the default driver
         and (value or name not in DEFAULTS)
     }
 
 
 def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
-    """What `inspect` answers, with what `leftover` has kept."""
+    """Merge the fields stored by `leftover` into an `inspect` response."""
     if not kept:
         return dict(shown)
     more = cast("Mapping[str, Json]", json.loads(kept))
@@ -83,7 +84,8 @@ def completed(shown: Mapping[str, Any], kept: str) -> dict[str, Any]:
 
 
 def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
-    """With the options that binds were given. What `Tmpfs` names is no mount to docker."""
+    """Restore the options that binds were created with, and drop `Tmpfs` entries, which Docker does not list as
+    mounts."""
     binds = (text.split(":") for text in host.get("Binds") or ())
     modes = {normpath(parts[1]): parts[2] for parts in binds if len(parts) == 3}
     return [
@@ -94,12 +96,12 @@ def _as_written(mounts: Sequence[Json], host: Json) -> list[Json]:
 
 
 def exposed(kept: str) -> Collection[str]:
-    """The ports that a client has exposed beside its image's: `80/tcp`."""
+    """Return the ports that the client exposed in addition to the image's, such as `80/tcp`."""
     return json.loads(kept)["Config"].get("ExposedPorts") or () if '"ExposedPorts"' in kept else ()
 
 
 def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
-    """With what a client says of its connection to another network."""
+    """Return the stored fields with the client's settings for a newly connected network added."""
     given = {
         name: _different({each: (body or {}).get(each) for each in ENDPOINT}, {})
         for name, body in endpoint.items()
@@ -112,7 +114,7 @@ def with_endpoint(kept: str, endpoint: Mapping[str, Json]) -> str:
 
 
 def updated(kept: str, changes: Json, shown: Json) -> str:
-    """For fields of the HostConfig that were changed; `shown` is what the spec says of them now."""
+    """Update the stored fields after a HostConfig change. `shown` is what the spec now yields for them."""
     rest = without(kept, changes.keys())
     more: dict[str, Any] = json.loads(rest) if rest else {"Config": {}, "HostConfig": {}}
     more["HostConfig"] |= _different(changes, shown)
@@ -120,12 +122,12 @@ def updated(kept: str, changes: Json, shown: Json) -> str:
 
 
 def says(kept: str, name: str) -> bool:
-    """Whether a field of the HostConfig was kept."""
+    """Return whether a HostConfig field is stored."""
     return bool(kept) and name in json.loads(kept)["HostConfig"]
 
 
 def without(kept: str, names: Collection[str]) -> str:
-    """For when fields of the HostConfig were changed: the spec says them now."""
+    """Drop these HostConfig fields from the stored ones, after a change that the spec now reflects."""
     if not kept:
         return ""
     more = json.loads(kept)

@@ -1,8 +1,7 @@
-"""Who follows a container's log gets its end before the container is removed.
+"""Delays a container's removal until clients that follow its log have received all of it.
 
-docker-py's `run(remove=True)` asks for the log, waits, removes the container, and only then reads. dockerd has the file
-open by then; here the last lines are fetched from a node.
-"""
+docker-py's `run(remove=True)` requests the log, waits, removes the container, and only then reads. dockerd has the file
+open by then, but here the last lines still have to be fetched from a node."""
 
 from __future__ import annotations
 
@@ -13,12 +12,12 @@ from contextlib import contextmanager
 from engine_api.http.request import Call
 
 HELD = 16 << 20
-"""Bytes that wait for a follower who does not read yet."""
+"""Bytes buffered for a follower that is not reading yet."""
 PATIENCE = 10.0
-"""Seconds for which a removal waits."""
+"""Maximum number of seconds that a removal waits."""
 
 _FOLLOWERS: dict[asyncio.Future[None], str] = {}
-"""The end of each, and its container's id."""
+"""Maps a future, which completes when a follower is done, to its container's id."""
 
 
 @contextmanager
@@ -35,6 +34,6 @@ def following(call: Call, id: str) -> Generator[None]:
 
 
 async def served(id: str) -> None:
-    """Return when all of the log of a container that has ended is on its way to its followers."""
+    """Wait until an exited container's whole log has been sent to its followers."""
     if ends := [over for over, its in _FOLLOWERS.items() if its == id]:
         await asyncio.wait(ends, timeout=PATIENCE)

@@ -1,4 +1,5 @@
-"""`docker run -p 18000-18010:80`: the first port of a range that is free on this machine, which is the container's."""
+"""Handles `docker run -p 18000-18010:80` by picking the first port of the range that is free on the container's
+machine, which is this one."""
 
 from __future__ import annotations
 
@@ -13,7 +14,8 @@ _KINDS = {"udp": socket.SOCK_DGRAM}
 
 
 def settled(host: Json) -> Json:
-    """A HostConfig with one port in the place of each range. Raises Invalid, Conflict when all are taken."""
+    """Return the HostConfig with each host port range replaced by one free port. Raises Invalid, or Conflict if all are
+    in use."""
     bindings = as_object(host.get("PortBindings"), "HostConfig.PortBindings")
     if not any("-" in str(items) for items in bindings.values()):
         return host
@@ -31,7 +33,7 @@ def _one_each(name: str, items: object, taken: set[tuple[str, int]]) -> list[Map
         first, dash, last = as_text(body.get("HostPort"), f"{where}.HostPort").partition("-")
         if dash:
             if not first.isdecimal() or not last.isdecimal() or not 0 < int(first) <= int(last) < 65536:
-                raise Invalid(f"{where}.HostPort: {first}-{last} is no range of ports")
+                raise Invalid(f"{where}.HostPort: {first}-{last} is not a valid port range")
             address = as_text(body.get("HostIp"), f"{where}.HostIp")
             port = _free(range(int(first), int(last) + 1), protocol, address, taken)
             taken.add((protocol, port))
@@ -50,4 +52,4 @@ def _free(ports: range, protocol: str, address: str, taken: set[tuple[str, int]]
             except OSError:
                 continue
             return port
-    raise Conflict(f"all ports from {ports[0]} to {ports[-1]} are taken on this node: choose others")
+    raise Conflict(f"all ports from {ports[0]} to {ports[-1]} are in use on this node: choose another range")

@@ -1,9 +1,8 @@
-"""What `docker run` asks for, as the spec of a service with one task, and back; pure.
+"""Converts between a `docker run` request and the spec of a single-task service. Pure.
 
-A container that is made by hand is such a service (`ServiceSpec.standalone`): on the node that the client speaks to,
-its ports published there, and started anew only as its restart policy says. Fields of the body that mean something here
-are read strictly; what no node can do is told by the node's agent when the container starts.
-"""
+A standalone container is such a service (`ServiceSpec.standalone`). It runs on the node that the client is connected
+to, publishes its ports there, and restarts only as its restart policy specifies. Supported fields of the body are
+parsed strictly. Settings that a node cannot apply are reported by its agent when the container starts."""
 
 from __future__ import annotations
 
@@ -56,7 +55,7 @@ from pyswarm.specs import (
 from pyswarm.validation import system_paths
 from pyswarm.validation.mount_options import tmpfs
 
-# Fields that are the same in both, but for their names: (attribute of the dataclass, name in HostConfig).
+# Fields that differ only in name: (dataclass attribute, name in HostConfig).
 _CONTAINER = (
     *HOST_SETTINGS,
     ("cap_add", "CapAdd"),
@@ -87,11 +86,11 @@ _PATHS = (
     ("MaskedPaths", "masked-paths", system_paths.MASKED),
     ("ReadonlyPaths", "readonly-paths", system_paths.READ_ONLY),
 )
-"""Their names in a HostConfig and as security options, and those of a container that names none."""
+"""For masked and read-only paths: the HostConfig field, the security option, and the default paths."""
 _BARE = "systempaths=unconfined"
 _FOR_EVER = 10 * 365 * 86400.0
 _USUAL = ("", "default", "bridge")
-"""Network modes that mean the network that containers are on when nothing is said."""
+"""Network modes that mean the default network."""
 DEFAULT_NETWORK = "bridge"
 _NO_NETWORK = (*_USUAL, *OWN_NETWORKS)
 _BIND_OPTIONS = frozenset(("ro", "rw", "z", "Z", "nocopy", "consistent", "cached", "delegated"))
@@ -102,8 +101,8 @@ _PROPAGATION = frozenset(("shared", "slave", "private", "rshared", "rslave", "rp
 
 
 def service_spec(name: str, body: object, node_id: str, image: Json) -> ServiceSpec:
-    """The spec of the container that the body of `POST /containers/create` asks for, not started yet. `image` is its
-    image's own Config, for volumes and for `--publish-all`. Raises Invalid, naming the field."""
+    """Build the spec of a stopped container from the body of `POST /containers/create`. `image` is the image's Config,
+    needed for volumes and `--publish-all`. Raises Invalid, naming the field."""
     config = as_object(body, "body")
     host = as_object(config.get("HostConfig"), "HostConfig")
     mode = as_text(host.get("NetworkMode"), "HostConfig.NetworkMode")
@@ -122,7 +121,7 @@ def service_spec(name: str, body: object, node_id: str, image: Json) -> ServiceS
             runtime=as_text(host.get("Runtime"), "HostConfig.Runtime"),
         ),
         update=UpdateConfig(parallelism=0, monitor=0.0, failure_action="continue"),
-        # Other containers find it by its name at its own address, as with docker: it has no VIP.
+        # As in Docker, its name resolves to its own address: it has no VIP.
         endpoint=EndpointSpec(
             mode="dnsrr", ports=_ports(config, host, tuple(image.get("ExposedPorts") or ()))
         ),
@@ -150,7 +149,7 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
         open_stdin=as_bool(config.get("OpenStdin"), "OpenStdin"),
         stdin_once=as_bool(config.get("StdinOnce"), "StdinOnce"),
         stop_signal=text("StopSignal"),
-        stop_grace_period=None if stop is None else _patience(as_int(stop, "StopTimeout")),
+        stop_grace_period=None if stop is None else _stop_grace_period(as_int(stop, "StopTimeout")),
         healthcheck=read_healthcheck(config.get("Healthcheck"), "Healthcheck"),
         network_mode="none" if as_bool(config.get("NetworkDisabled"), "NetworkDisabled") else network_mode,
         mounts=_mounts(host, (*as_object(config.get("Volumes"), "Volumes"), *(image.get("Volumes") or ()))),
@@ -165,8 +164,8 @@ def _container(config: Json, host: Json, image: Json, network_mode: str) -> Cont
     return replace(spec, links=(*spec.links, *links_of(_endpoints(config))))
 
 
-def _patience(seconds: int) -> float:
-    """A negative number waits for ever."""
+def _stop_grace_period(seconds: int) -> float:
+    """Convert a stop timeout to a grace period. A negative number waits forever."""
     return float(seconds) if seconds >= 0 else _FOR_EVER
 
 
@@ -176,7 +175,7 @@ def _endpoints(config: Json) -> Json:
 
 
 def links_of(endpoints: Json) -> Sequence[str]:
-    """The links that are said at a container's endpoints."""
+    """Return the links specified in a container's endpoint settings."""
     return [
         link
         for name, value in endpoints.items()
@@ -185,7 +184,8 @@ def links_of(endpoints: Json) -> Sequence[str]:
 
 
 def _words(config: Json, name: str) -> tuple[str, ...] | None:
-    """Entrypoint or Cmd: None is the image's, and so is an empty Cmd; an empty entrypoint is none."""
+    """Parse Entrypoint or Cmd. None, or an empty Cmd, means the image's value; an empty Entrypoint clears the
+    image's."""
     value = config.get(name)
     if value is None:
         return None
@@ -196,13 +196,13 @@ def _words(config: Json, name: str) -> tuple[str, ...] | None:
 
 
 def _host(text: str) -> str:
-    """As /etc/hosts has it."""
+    """Convert an ExtraHosts entry to a line of /etc/hosts."""
     name, address = validation.extra_host(text)
     return f"{address} {name}"
 
 
 def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
-    """(no_new_privileges, security_opt)."""
+    """Return (no_new_privileges, security_opt)."""
     no_new, kept = False, list[str]()
     for option in as_texts(host.get("SecurityOpt"), "HostConfig.SecurityOpt"):
         if option.replace(":", "=").partition("=")[0] == "no-new-privileges":
@@ -217,11 +217,11 @@ def _security(host: Json) -> tuple[bool, tuple[str, ...]]:
 
 
 def _own_paths(host: Json) -> Iterator[str]:
-    """The security options for paths that are hidden, or cannot be written, in place of the usual ones."""
+    """Yield security options for masked and read-only paths that differ from the defaults."""
     for name, option, usual in _PATHS:
         paths = as_texts(host.get(name), f"HostConfig.{name}")
         if wrong := [each for each in paths if ":" in each or not each.startswith("/")]:
-            raise Invalid(f"HostConfig.{name}: {wrong[0]!r}: write an absolute path without a colon")
+            raise Invalid(f"HostConfig.{name}: {wrong[0]!r}: use an absolute path without a colon")
         if host.get(name) is not None and set(paths) != set(usual):
             yield f"{option}={':'.join(paths)}"
 
@@ -246,7 +246,7 @@ def _resources(host: Json) -> ResourceRequirements:
     rates = {attribute: _rates(host, name, amount) for attribute, name, amount in _RATES}
     return ResourceRequirements(
         limits=Resources(nano_cpus=whole("NanoCpus"), memory=memory, pids=max(0, whole("PidsLimit"))),
-        # The Engine API counts memory and swap together; -1 is without limit, and so it is here.
+        # The Engine API counts memory and swap together. -1 means unlimited, there and here.
         swap=None if not swap else -1 if swap < 0 else max(0, swap - memory),
         swappiness=None if swappiness in (None, -1) else whole("MemorySwappiness"),
         **rates,
@@ -255,8 +255,8 @@ def _resources(host: Json) -> ResourceRequirements:
 
 
 def said(body: Json) -> Json:
-    """The fields of the body of `POST /containers/ID/update` that are to change: what is empty stays as it is, but for
-    the limit of processes, which 0 lifts as -1 does."""
+    """Return the fields to change from the body of `POST /containers/ID/update`. Empty values are ignored, except for
+    PidsLimit, where 0 removes the limit as -1 does."""
     changes = as_object({name: value for name, value in body.items() if value}, "body")
     if body.get("PidsLimit") is not None and as_int(body["PidsLimit"], "PidsLimit") <= 0:
         return as_object({**changes, "PidsLimit": 0}, "body")
@@ -264,7 +264,8 @@ def said(body: Json) -> Json:
 
 
 def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
-    """With the limits and the restart policy that `changes` names, as `said` reads them. Raises Invalid, Conflict."""
+    """Apply the limits and restart policy in `changes` (as returned by `said`) to the spec. Raises Invalid or
+    Conflict."""
     present = host_config(spec, (), "")
     known = {name for _, name in CGROUP_SETTINGS} | {name for _, name, _ in _RATES}
     known |= {"Memory", "MemorySwap", "MemorySwappiness", "NanoCpus", "PidsLimit"}
@@ -272,7 +273,7 @@ def updated(spec: TaskSpec, changes: Json) -> TaskSpec:
         name for name, value in changes.items() if value and name not in (*known, "RestartPolicy")
     )
     if unknown:
-        raise Invalid(f"{unknown[0]} cannot be changed: make the container anew")
+        raise Invalid(f"{unknown[0]} cannot be updated: recreate the container")
     host = {name: changes.get(name, present[name]) for name in known}
     if changes.get("Memory") and not changes.get("MemorySwap") and 0 < host["MemorySwap"] < host["Memory"]:
         raise Conflict(
@@ -298,25 +299,28 @@ def _restart(value: object) -> RestartPolicy:
     name = as_text(policy.get("Name"), "HostConfig.RestartPolicy.Name")
     found = docker_restart(name, attempts)
     if found is None:
-        raise Invalid(f"HostConfig.RestartPolicy.Name: {name!r}: no, always, unless-stopped or on-failure")
+        raise Invalid(
+            f"HostConfig.RestartPolicy.Name: {name!r}: use no, always, unless-stopped or on-failure"
+        )
     return found
 
 
 def _log_driver(value: object) -> Driver | None:
-    """Without a name options are those of the default driver, whichever that is."""
+    """Parse LogConfig. Options without a driver name apply to the default driver."""
     body = as_object(value, "HostConfig.LogConfig")
     named = {"Name": body.get("Type"), "Options": body.get("Config")}
     return as_driver(named, "HostConfig.LogConfig") if body.get("Type") or body.get("Config") else None
 
 
 def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
-    """Binds, mounts, tmpfs, and volumes without a name at what is left of `volumes`."""
+    """Collect binds, mounts and tmpfs mounts, plus an anonymous volume for each path in `volumes` that they do not
+    cover."""
     found = [bind(text) for text in as_texts(host.get("Binds"), "HostConfig.Binds")]
     found += as_each(host.get("Mounts"), "HostConfig.Mounts", read_mount)
     found += [_tmpfs(*each) for each in as_labels(host.get("Tmpfs"), "HostConfig.Tmpfs").items()]
     taken: dict[str, Mount] = {}
     for each in found:
-        # One that is said twice is none too many: earlier releases showed it among the binds and the mounts.
+        # An identical duplicate is allowed: earlier releases showed a mount under both Binds and Mounts.
         if taken.setdefault(posixpath.normpath(each.target), each).source != each.source:
             raise Invalid(f"Duplicate mount point: {each.target}")
     free = dict.fromkeys(path for path in map(posixpath.normpath, volumes) if path not in taken)
@@ -326,7 +330,7 @@ def _mounts(host: Json, volumes: Sequence[str]) -> tuple[Mount, ...]:
 
 
 def _check_drivers(mounts: Sequence[Mount], usual: str) -> None:
-    """Raise Invalid for volumes that are meant for a driver which no node has: here they would be lost."""
+    """Raise Invalid for a volume whose driver no node has. Storing it locally instead would lose its data."""
     for mount in mounts:
         name = (mount.volume_driver.name if mount.volume_driver is not None else "") or usual
         if mount.type == "volume" and name not in ("", "local"):
@@ -334,10 +338,10 @@ def _check_drivers(mounts: Sequence[Mount], usual: str) -> None:
 
 
 def bind(text: str) -> Mount:
-    """`SOURCE:TARGET[:OPTIONS]`: a path of the node or the name of a volume. Raises Invalid."""
+    """Parse `SOURCE:TARGET[:OPTIONS]`, where SOURCE is a host path or a volume name. Raises Invalid."""
     parts = text.split(":")
     if len(parts) == 1 and text.startswith("/"):
-        return Mount(type="volume", target=text)  # without a name
+        return Mount(type="volume", target=text)  # an anonymous volume
     source, target = (parts[0], parts[1]) if len(parts) > 1 else ("", "")
     options = parts[2].split(",") if len(parts) == 3 else []
     unknown = [each for each in options if each not in _BIND_OPTIONS and each not in _PROPAGATION]
@@ -399,13 +403,13 @@ def _port(name: str, published: str, address: str) -> PortConfig:
 
 
 def _networks(config: Json, mode: str) -> tuple[NetworkAttachmentSpec, ...]:
-    """The network of `--network`, and what the endpoints say of it and of others; () is the usual one."""
+    """Return the network of `--network` and the others in the endpoint settings. () means only the default network."""
     given = _endpoints(config)
     first = [] if mode in _NO_NETWORK else [mode]
     names = [*first, *(name for name in given if name not in (mode, *_NO_NETWORK))]
     found = [endpoint(name, given.get(name)) for name in names]
     if not found and mode in _USUAL:
-        # Clients call the usual network by its name, or by none.
+        # Clients refer to the default network by its name or by an empty one.
         found = [endpoint(DEFAULT_NETWORK, next((given[name] for name in _USUAL if given.get(name)), None))]
     address = as_text(config.get("MacAddress"), "MacAddress")
     if found and not found[0].mac_address:
@@ -414,7 +418,7 @@ def _networks(config: Json, mode: str) -> tuple[NetworkAttachmentSpec, ...]:
 
 
 def endpoint(network: str, value: object) -> NetworkAttachmentSpec:
-    """What an EndpointSettings asks for on a network. Raises Invalid."""
+    """Convert an EndpointSettings object to a network attachment. Raises Invalid."""
     where = f"EndpointsConfig.{network}"
     body = as_object(value, where)
     ipam = as_object(body.get("IPAMConfig"), f"{where}.IPAMConfig")
@@ -441,13 +445,14 @@ _UNSAID: Mapping[str, Any] = {
     "DeviceRequests": None,
     **dict.fromkeys(("CpuCount", "CpuPercent", "IOMaximumIOps", "IOMaximumBandwidth"), 0),
 }
-"""Fields that are always there, of which a spec says nothing: what a client gave is kept beside it (`asked`)."""
+"""Fields that are always present but not represented in the spec. A client's values for them are stored in `asked`."""
 
 
 def host_config(
     spec: TaskSpec, ports: Sequence[PortConfig], network: str, *, auto_remove: bool = False
 ) -> dict[str, Any]:
-    """The HostConfig of a container; `ports` are those published on its node, `network` is the first one's name."""
+    """Return a container's HostConfig. `ports` are the ports published on its node, and `network` is its first
+    network's name."""
     container, resources = spec.container, spec.resources
     binds = [_bind_text(mount) for mount in container.mounts if _is_bind(mount)]
     swap, memory = resources.swap, resources.limits.memory
@@ -510,7 +515,7 @@ def host_config(
 
 
 def _is_bind(mount: Mount) -> bool:
-    """Whether `-v` can say it."""
+    """Return whether the mount can be expressed with `-v`."""
     return mount.type in ("bind", "volume") and bool(mount.source) and not mount.volume_subpath
 
 
@@ -523,7 +528,7 @@ def _bind_text(mount: Mount) -> str:
 
 
 def bindings(ports: Sequence[PortConfig]) -> dict[str, list[dict[str, str]]]:
-    """`{"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}`"""
+    """Format ports as PortBindings: `{"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}`."""
     found: dict[str, list[dict[str, str]]] = {}
     for port in ports:
         at = {"HostIp": port.host_ip, "HostPort": str(port.published_port) if port.published_port else ""}
@@ -532,14 +537,14 @@ def bindings(ports: Sequence[PortConfig]) -> dict[str, list[dict[str, str]]]:
 
 
 def restart_policy(policy: RestartPolicy) -> Mapping[str, Any]:
-    """As `docker run --restart` has it."""
+    """Convert a restart policy to the form of `docker run --restart`."""
     names = {"none": "no", "on-failure": "on-failure", "any": "always"}
     return {"Name": names[policy.condition], "MaximumRetryCount": policy.max_attempts}
 
 
 def config(spec: ContainerSpec, image: Json, name: str) -> dict[str, Any]:
-    """The Config of a container: what was asked for over what its image says (the image's own Config). `name` is
-    the image as people call it."""
+    """Return a container's Config: its own settings merged over the image's Config. `name` is the image name to
+    show."""
     command, args = command_line(spec, image)
     health = healthcheck_json(spec.healthcheck) or image.get("Healthcheck")
     return {
@@ -568,7 +573,7 @@ def config(spec: ContainerSpec, image: Json, name: str) -> dict[str, Any]:
 
 
 def command_line(spec: ContainerSpec, image: Json) -> tuple[list[str], list[str]]:
-    """(entrypoint, command): an entrypoint of one's own takes the image's command away."""
+    """Return (entrypoint, command). Overriding the entrypoint discards the image's command."""
     if spec.command is not None:
         return list(spec.command), list(spec.args or ())
     return list(image.get("Entrypoint") or ()), list(
@@ -577,7 +582,7 @@ def command_line(spec: ContainerSpec, image: Json) -> tuple[list[str], list[str]
 
 
 def _environment(image: Sequence[str], own: Sequence[str]) -> list[str]:
-    """One's own variables, then the image's that they do not replace; a bare name takes one away, and is shown as it
-    was given."""
+    """Return the container's variables, then the image's that they do not override. A bare name unsets a variable and
+    is shown as given."""
     mine = {each.partition("=")[0]: each for each in own}
     return [*mine.values(), *(each for each in image if each.partition("=")[0] not in mine)]

@@ -1,4 +1,4 @@
-"""`docker inspect` of a container: what the managers, its node and this process know of it."""
+"""`docker inspect` for a container, combining data from the managers, its node and this process."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Containers made by hand: start, stop, change, remove. Each is a service of one task on this manager's node.
+"""Starts, stops, updates and removes standalone containers. Each is a single-task service on this manager's node.
 
-What belongs to a service of the cluster is told to stop or to start anew as docker would do it, and gets the successor
-that its service says; whatever else would change it is refused with the service's command that does it.
-"""
+A container that belongs to a service can be stopped or restarted as in Docker, and its service then decides whether to
+replace it. Any other change is refused with a pointer to the equivalent service command."""
 
 from __future__ import annotations
 
@@ -47,10 +46,10 @@ from pyswarm.specs import ServiceSpec
 from pyswarm.status.container_state import LIVE, began
 
 NO_BODY = 7
-"""Bytes of a body that says nothing, as dockerd counts: `null` or `{}`, and some blanks."""
+"""Maximum size in bytes of a body that dockerd treats as empty: `null` or `{}` plus some whitespace."""
 OF_CONTAINER = "pyswarm.container"
-"""On a config that holds a file which an earlier release copied into a container before its start: the container's
-id."""
+"""Label on a config that holds a file which an earlier release copied into a container before its start. The value is
+the container's id."""
 
 
 # ------------------------------------------------------------------------------------------- start
@@ -60,7 +59,7 @@ async def start(call: Call) -> web.Response:
     container = await find(call.client, call.part("id"))
     if (call.request.content_length or 0) > NO_BODY:
         raise Invalid(
-            "starting container with non-empty request body is not possible: say it when it is created"
+            "starting container with non-empty request body is not possible: pass the settings when creating it"
         )
     if container.state == "paused":
         raise Conflict("cannot start a paused container, try unpause instead")
@@ -72,8 +71,8 @@ async def start(call: Call) -> web.Response:
 
 
 async def begin(call: Call, container: Container, service: Service) -> None:
-    """Start a container that does not run. A client that waits for it is let in before the first word is said. Raises
-    NotStarted, and leaves it stopped."""
+    """Start a stopped container. A client that is waiting to attach is attached before any output is written. Raises
+    NotStarted, leaving the container stopped."""
     first = (
         bool(call.request.app[ATTACHED].at(container.id)) and service.spec.task.restart.condition == "none"
     )
@@ -102,13 +101,14 @@ def _stopped(spec: ServiceSpec) -> ServiceSpec:
 
 
 async def wait(call: Call) -> web.StreamResponse:
-    """The exit code, when it is known. The headers go out at once: clients start the container after them."""
+    """Respond with the exit code once it is known. The headers are sent immediately, because clients start the
+    container only after receiving them."""
     condition = call.text("condition") or "not-running"
     if condition not in ("not-running", "next-exit", "removed"):
         raise Invalid(f'invalid condition: "{condition}"')
     client, container = call.client, await find(call.client, call.part("id"))
     response = await begun(call, "application/json")
-    error: dict[str, object] = {}  # of a start that fails later, `start` tells
+    error: dict[str, object] = {}  # a later start failure is reported by `start`
     if condition == "not-running" and not container.running:
         status = container.status
         error = {"Error": {"Message": status.err}} if status.err and not began(status) else {}
@@ -122,7 +122,8 @@ async def wait(call: Call) -> web.StreamResponse:
 
 
 async def _until_removed(client: Client, container: Container, service: Service) -> TaskStatus:
-    """The last status of a container that is removed; one that is to go at its end is removed here."""
+    """Wait for a container's removal and return its last status. An auto-remove container is removed here when it
+    exits."""
     async with run_concurrently(end(client, container), removal(client, service)) as (ended, gone):
         await until_first(ended, gone)
         if ended.done() and container.auto_remove:
@@ -142,34 +143,35 @@ async def stop(call: Call) -> web.Response:
         return done(204)
     if not container.running:
         return done(304)
-    await _stop(call.client, container, _grace(call), _how(call))
+    await _stop(call.client, container, _grace(call), _stop_signal(call))
     await discard_if_over(call.client, container)
     return done(204)
 
 
 async def discard_if_over(client: Client, container: Container) -> None:
-    """Remove a container that is to go at its end, if it has ended. Else it lingers, for clients that ask for its logs
-    and its exit code a moment late."""
+    """Remove an auto-remove container if it has exited. Otherwise it lingers, for clients that request its logs and
+    exit code slightly late."""
     if container.service is not None and container.auto_remove:
         now = await refreshed(client, container.service)
         if now.state == "exited":
             await discard(client, now, container.service, volumes=True)
 
 
-def _how(call: Call) -> str:
-    """The signal to stop with; "" is the container's own. Raises Invalid."""
+def _stop_signal(call: Call) -> str:
+    """Return the requested stop signal, or "" for the container's own. Raises Invalid."""
     if name := call.text("signal"):
         validation.signal(name)
     return name
 
 
 def _grace(call: Call) -> float | None:
-    """Seconds until SIGKILL; None is the container's own, a negative number waits for ever."""
+    """Return the requested seconds until SIGKILL. None means the container's own setting; a negative number waits
+    forever."""
     return float(call.number("t")) if call.text("t") else None
 
 
 async def _stop(client: Client, container: Container, grace: float | None, how: str) -> None:
-    """Stop a container by the signal `how` ("": its own), and return when it has ended."""
+    """Stop a container with the signal `how` ("" for its own), and wait until it has exited."""
     async with run_concurrently(end(client, container)) as (ended,):
         if container.service is not None:
             if container.task is not None and (how or grace is not None):
@@ -187,7 +189,7 @@ async def _stop(client: Client, container: Container, grace: float | None, how: 
 
 
 async def signal(client: Client, container: Container, name: str) -> None:
-    """Send a signal to the main process; none to a container that ended meanwhile."""
+    """Send a signal to the main process. A container that has already exited is ignored."""
     if container.task is not None:
         with suppress(NotFound):
             await node_client.ask(
@@ -196,7 +198,7 @@ async def signal(client: Client, container: Container, name: str) -> None:
 
 
 async def kill(call: Call) -> web.Response:
-    """Send a signal; after one that nobody survives the container has ended when this is answered."""
+    """Send a signal. For SIGKILL, respond only after the container has exited."""
     ref = call.part("id")
     container = await find(call.client, ref)
     name = call.text("signal") or "SIGKILL"
@@ -214,7 +216,7 @@ async def kill(call: Call) -> web.Response:
     async with run_concurrently(end(call.client, container)) as (ended,):
         await signal(call.client, container, name)
         if container.service is not None and container.spec.restart.condition != "none":
-            # docker does not restart what was killed by hand
+            # Docker does not restart a container that the user killed
             await call.client.amend(container.service, _stopped)
         await until_first(ended, timeout=PATIENCE)
     await discard_if_over(call.client, container)
@@ -222,17 +224,17 @@ async def kill(call: Call) -> web.Response:
 
 
 async def restart(call: Call) -> web.Response:
-    """Stop and start in place, so that what was written stays; one that does not run is started."""
+    """Restart a container in place, keeping its writable layer. A stopped container is started."""
     container = await find(call.client, call.part("id"))
     if not container.running:
         await begin(call, container, by_hand(container, "its service starts it"))
         return done(204)
     task = live(container)
-    question = Restart(task=task.id, timeout=_grace(call), signal=_how(call))
+    question = Restart(task=task.id, timeout=_grace(call), signal=_stop_signal(call))
     try:
         await node_client.ask(call.client, question, node=task.node_id)
     except Unavailable:
-        # An agent that was started since then cannot do it in place. The container's files stay in any case.
+        # An agent that has restarted since cannot do it in place. The container's files are kept either way.
         if container.service is None or container.auto_remove or container.older:
             raise
         await _stop(call.client, container, _grace(call), call.text("signal"))
@@ -244,7 +246,7 @@ async def restart(call: Call) -> web.Response:
 
 
 async def _paused(call: Call, paused: bool) -> web.Response:
-    """Freeze the processes or let them go on, whoever's container it is."""
+    """Pause or unpause a container's processes, whether it is standalone or belongs to a service."""
     container = await find(call.client, call.part("id"))
     task = live(container)
     if task.status.paused == paused:
@@ -265,14 +267,14 @@ async def rename(call: Call) -> web.Response:
     if name == container.name:
         raise Invalid("Renaming a container with the same name as its current name")
     naming.check(name)
-    service = by_hand(container, "it is called after its service")
+    service = by_hand(container, "it is named after its service")
     async with naming.taking(call.client, name):
         await call.client.amend(service, lambda spec: replace(spec, name=name))
     return done(204)
 
 
 async def unlink(call: Call) -> web.Response:
-    """`docker rm --link PARENT/ALIAS`: take a link away, and never a container."""
+    """Handle `docker rm --link PARENT/ALIAS`, which removes a link and never a container."""
     if not call.flag("link"):
         raise NotFound(f"No such container: {call.part('id')}")
     whole = f"{call.request.match_info.get('parent', '')}/{call.part('id')}"
@@ -306,13 +308,16 @@ async def remove(call: Call) -> web.Response:
     if container.service is None and container.running:
         await signal(client, container, "SIGKILL")
         return done(204)
-    service = by_hand(container, "`service rm` removes them all; its record goes by itself")
+    service = by_hand(
+        container,
+        "use `docker service rm` to remove the service; the records of stopped tasks are removed automatically",
+    )
     await discard(client, container, service, volumes=call.flag("v"))
     return done(204)
 
 
 async def discard(client: Client, container: Container, service: Service, *, volumes: bool) -> None:
-    """Remove a container at once, and return when it is gone; `volumes`: those without a name too."""
+    """Remove a container immediately and wait until it is gone. With `volumes`, also remove its anonymous volumes."""
     if not container.running:
         await served(container.id)
     runs = await client.tasks([("service", service.id)])
@@ -334,7 +339,7 @@ async def discard(client: Client, container: Container, service: Service, *, vol
 
 
 async def prune(call: Call) -> web.Response:
-    """Remove this node's containers made by hand that do not run."""
+    """Remove this node's stopped standalone containers."""
     meant = chosen(call.filters(), call.backend.clock.now())
     gone: list[str] = []
     found = containers(await call.client.services(), await call.client.tasks())
@@ -354,9 +359,9 @@ async def prune(call: Call) -> web.Response:
 
 
 async def update(call: Call) -> web.Response:
-    """Other limits and another restart policy, while it runs or not."""
+    """Change the resource limits and restart policy of a running or stopped container."""
     container = await find(call.client, call.part("id"))
-    service = changeable(container, "`docker service update` changes its limits")
+    service = changeable(container, "use `docker service update` to change its limits")
     changes = host_config.said(as_object(await call.body(), "body"))
     task = host_config.updated(service.spec.task, changes)
     if container.auto_remove and task.restart.condition != "none":

@@ -1,4 +1,4 @@
-"""`docker ps`: the list of containers, in memory that does not grow with the cluster's tasks."""
+"""`docker ps`: lists containers, using memory that does not grow with the number of tasks."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from pyswarm.remote import node_client
 from pyswarm.status.container_state import LIVE
 
 OF_IMAGE = ("ancestor", "expose", "label")
-"""Filters that look at containers' images, too."""
+"""Filters that also need the containers' images."""
 
 
 async def ls(call: Call) -> web.StreamResponse:
@@ -36,7 +36,7 @@ async def ls(call: Call) -> web.StreamResponse:
     networks, now, sized = {each.id: each for each in known}, call.backend.clock.now(), call.flag("size")
     with closing(Sorted()) as entries:
         async for part in _in_parts(client, services, first):
-            # Asking for images takes longer than all the rest.
+            # Fetching images takes longer than everything else.
             images = await images_of(client, part) if choice.by_image else {}
             found = [each for each in part if choice.takes(each, networks, images)][: choice.most]
             images = images or await images_of(client, found)
@@ -50,7 +50,8 @@ async def ls(call: Call) -> web.StreamResponse:
 async def _in_parts(
     client: Client, services: Sequence[Service], page: ListResponse
 ) -> AsyncIterator[Sequence[Container]]:
-    """The containers of each page of tasks; with the last one those made by hand, whose runs may be on several."""
+    """Yield the containers of each page of tasks. Standalone containers come with the last page, since their tasks may
+    span several."""
     by_hand = {each.id for each in services if each.spec.standalone}
     runs: list[Task] = []
     while page.next:
@@ -65,7 +66,7 @@ def _place(container: Container) -> Place:
 
 
 class _Choice:
-    """Which containers are asked for. It is shown all of them, in any order."""
+    """Selects the containers that a request asks for. It must be shown all containers, in any order."""
 
     def __init__(self, call: Call) -> None:
         self._pairs = call.filters()
@@ -74,7 +75,7 @@ class _Choice:
         self._all = bool(self._limit) or call.flag("all") or container_filters.any_state(self._pairs)
         self._between = Between(self._pairs)
         self.most = None if self._between.named else self._limit
-        """How many of a part, the newest first, can be among those that are asked for."""
+        """The maximum number of containers per page, newest first, that can be in the result."""
         self.by_image = any(key in OF_IMAGE for key, _ in self._pairs)
 
     def takes(
@@ -91,13 +92,14 @@ class _Choice:
         return self._all or state in LIVE
 
     def among(self, taken: Sorted) -> Iterator[bytes]:
-        """What `before`, `since` and the limit leave. Raises NotFound for a container that they name."""
+        """Apply `before`, `since` and the limit. Raises NotFound if they name an unknown container."""
         first, last = self._between.bounds()
         return islice((entry for place, entry in taken if first < place < last), self._limit)
 
 
 async def _written(client: Client, container: Container, known: dict[str, Mapping[str, int]]) -> int:
-    """Bytes of its writable layer. Each node is asked once, and its answer kept in `known`."""
+    """Return the size in bytes of a container's writable layer. Each node is queried once, and its reply cached in
+    `known`."""
     if container.node not in known:
         known[container.node] = {}
         with suppress(PyswarmError):
@@ -121,7 +123,7 @@ _TOLD = Entries(_entry)
 
 
 def with_size(entry: Mapping[str, Any], written: int, images: Mapping[str, Json]) -> Mapping[str, Any]:
-    """An entry of the list with the bytes that its container wrote, and these and its image's together."""
+    """Add the size of the writable layer, and the total including the image, to a list entry."""
     below = next((int(each["Size"]) for each in images.values() if each["Id"] == entry["ImageID"]), 0)
     return {**entry, "SizeRw": written, "SizeRootFs": written + below}
 

@@ -1,4 +1,4 @@
-"""Looking at a container: its image, logs, figures, processes."""
+"""Finds containers and reports their image, logs, stats and processes."""
 
 from __future__ import annotations
 
@@ -34,14 +34,14 @@ from pyswarm.status.container_state import LIVE
 from pyswarm.status.tasks import last_made
 
 PAUSE = 1.0
-"""Seconds between two looks at a container's figures."""
+"""Seconds between two samples of a container's stats."""
 
 
 # ------------------------------------------------------------------------------------------- finding
 
 
 async def find(client: Client, ref: str) -> Container:
-    """A container by id, name or the beginning of an id. Raises NotFound, Conflict when several match."""
+    """Find a container by id, name or id prefix. Raises NotFound, or Conflict if several match."""
     name = ref.removeprefix("/")
     with suppress(NotFound):
         service, run = await client.with_last_run(name)
@@ -56,19 +56,20 @@ async def find(client: Client, ref: str) -> Container:
 
 
 async def refreshed(client: Client, service: Service) -> Container:
-    """A container made by hand as it is now."""
+    """Fetch the current state of a standalone container."""
     return Container(task=last_made(await client.tasks([("service", service.id)])), service=service)
 
 
 def live(container: Container) -> Task:
-    """The task of a container that runs. Raises Conflict."""
+    """Return the task of a running container. Raises Conflict."""
     if container.task is None or not container.running:
         raise Conflict(f"container {container.id} is not running")
     return container.task
 
 
 def no_image(name: str) -> PyswarmError:
-    """Why a name means no image here, in docker's words: at NotFound its clients pull it."""
+    """Return Docker's error for an image name that does not resolve here. NotFound makes Docker's clients pull the
+    image."""
     try:
         parse(name)
     except Invalid as error:
@@ -77,7 +78,7 @@ def no_image(name: str) -> PyswarmError:
 
 
 async def image_of(client: Client, container: Container) -> Json:
-    """What its node, or this one, says of a container's image; {} where nobody knows."""
+    """Inspect a container's image on its node or, failing that, on this one. Returns {} if neither has it."""
     here = container.task.node_id if container.task is not None else ""
     for node in dict.fromkeys((here, "")):
         if found := await _known(client, view.image_name(container), node):
@@ -89,20 +90,20 @@ async def image_of(client: Client, container: Container) -> Json:
 
 
 async def images_of(client: Client, found: Sequence[Container]) -> Mapping[str, Json]:
-    """What this node knows of the containers' images, by `image_name`."""
+    """Inspect the containers' images on this node, and return them by `image_name`."""
     names = list(dict.fromkeys(map(view.image_name, found)))
     answers = await asyncio.gather(*(_known(client, name) for name in names))
     return {name: image for name, image in zip(names, answers, strict=True) if image}
 
 
 _IMAGES: WeakKeyDictionary[Client, dict[str, Json]] = WeakKeyDictionary()
-"""Images by id, as they were answered: to ask the node for one takes longer than all else that a list needs."""
+"""Cache of inspected images by id. Querying the node for an image takes longer than the rest of a listing."""
 KEPT = 500
-"""Images that are remembered."""
+"""Maximum number of cached images."""
 
 
 async def _known(client: Client, image: str, node: str = "") -> Json:
-    """An image; where its id is said, its names may be those of an earlier moment, and of another node."""
+    """Inspect an image. Lookups by id are cached, so the image's names may be stale or those of another node."""
     kept = _IMAGES.setdefault(client, {})
     if image in kept:
         return kept[image]
@@ -120,7 +121,8 @@ async def _known(client: Client, image: str, node: str = "") -> Json:
 
 
 async def show_logs(call: Call) -> web.StreamResponse:
-    """All that a container has said, of one made by hand since it was made; with `follow` until it ends."""
+    """Respond with a container's logs; for a standalone container, those of all its runs. With `follow`, stream until
+    it exits."""
     container = await find(call.client, call.part("id"))
     driver = container.spec.log_driver
     if driver is not None and driver.name == "none":
@@ -154,14 +156,15 @@ async def _logs(call: Call, container: Container) -> web.StreamResponse:
 
 
 async def followed(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    """What there is and what comes, until the container has ended; then what it said last."""
+    """Yield the existing and new log lines until the container exits, including its final output."""
     async with aclosing(_pieces(client, container, request)) as pieces:
         async for line in whole_lines(pieces):
             yield line
 
 
 async def _pieces(client: Client, container: Container, request: LogsRequest) -> AsyncGenerator[LogMessage]:
-    """The same before lines are put together, so that none that has begun is lost when the container ends."""
+    """Like `followed`, but yields fragments before they are joined into lines, so that a partial last line is not
+    lost."""
     read = partial(resuming.log_lines, client, whole=False, position=Position(request))
     parts = (
         [_until_its_end(client, container, read(replace(request, follow=True)))] if container.running else []
@@ -190,20 +193,20 @@ async def _until_its_end(
 
 
 async def stats(call: Call) -> web.StreamResponse:
-    """What a container uses, once or as it changes. Clients make shares of two looks: so there are two a second apart,
-    unless they want to compare for themselves (`one-shot`)."""
+    """Report a container's stats, once or as a stream. Clients compute CPU usage from two samples, so two are taken a
+    second apart unless the client sets `one-shot`."""
     container = await find(call.client, call.part("id"))
     task = container.task if container.running else None
     node = await call.client.get(Node, task.node_id) if task is not None else None
     cores = max(1, node.description.resources.nano_cpus // 1_000_000_000) if node is not None else 1
     memory = node.description.resources.memory if node is not None else 0
     streaming = call.flag("stream", True)
-    before = None if streaming or call.flag("one-shot") else await _figures(call.client, task)
+    before = None if streaming or call.flag("one-shot") else await _current_stats(call.client, task)
     response = await begun(call, "application/json")
     while True:
         if before is not None:
             await asyncio.sleep(PAUSE)
-        use = await _figures(call.client, task)
+        use = await _current_stats(call.client, task)
         shown = replace(use or _NOTHING, memory_limit=(use.memory_limit if use else 0) or memory)
         await response.write(json.dumps(view.stats(container, shown, before, cores)).encode() + b"\n")
         if not streaming or use is None:
@@ -216,8 +219,8 @@ async def stats(call: Call) -> web.StreamResponse:
 _NOTHING = ContainerStats(task_id="")
 
 
-async def _figures(client: Client, task: Task | None) -> ContainerStats | None:
-    """What a task uses right now; None when it does not run."""
+async def _current_stats(client: Client, task: Task | None) -> ContainerStats | None:
+    """Return a task's current stats, or None if it is not running."""
     if task is not None:
         with suppress(NotFound):
             return ContainerStats(**await node_client.ask(client, Stats(task=task.id), node=task.node_id))
@@ -225,7 +228,7 @@ async def _figures(client: Client, task: Task | None) -> ContainerStats | None:
 
 
 async def top(call: Call) -> web.Response:
-    """The processes as `ps -ef` shows them in the container, or as its node's ps does with other arguments."""
+    """List the processes as `ps -ef` does in the container or, with other arguments, as ps does on its node."""
     container = await find(call.client, call.part("id"))
     task = live(container)
     words = call.text("ps_args")
@@ -239,7 +242,7 @@ async def top(call: Call) -> web.Response:
 
 
 async def changes(call: Call) -> web.Response:
-    """What differs from the image."""
+    """List the files that differ from the image."""
     container = await find(call.client, call.part("id"))
     if container.service is None:
         live(container)

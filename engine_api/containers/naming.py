@@ -1,4 +1,4 @@
-"""What a container made by hand may be called, in docker's words."""
+"""Validates the names of standalone containers, with Docker's error messages."""
 
 from __future__ import annotations
 
@@ -14,14 +14,15 @@ _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")
 
 
 def check(name: str) -> None:
-    """Raises Invalid."""
+    """Raise Invalid if the name is not a valid container name."""
     if not _NAME.fullmatch(name):
         raise Invalid(f"Invalid container name ({name}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed")
 
 
 @asynccontextmanager
 async def taking(client: Client, name: str) -> AsyncGenerator[None]:
-    """Around what gives a container the name: a Conflict says who has it, as tools look for it in these words."""
+    """Wrap code that gives a container a name. A Conflict is reworded to name the container that holds it, in the text
+    that tools match on."""
     try:
         yield
     except Conflict:

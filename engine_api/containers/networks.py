@@ -1,4 +1,4 @@
-"""POST /networks/ID/connect and disconnect, for containers made by hand, whether they run or not."""
+"""POST /networks/ID/connect and disconnect, for running or stopped standalone containers."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ async def _attach(
     links: Sequence[str] = (),
 ) -> web.Response:
     service = changeable(
-        container, "`docker service update --network-add` and `--network-rm` change its networks"
+        container, "use `docker service update --network-add` or `--network-rm` to change its networks"
     )
 
     def changed(spec: ServiceSpec) -> ServiceSpec:
@@ -111,7 +111,7 @@ async def _attach(
         )
         more = extra_fields.with_endpoint(spec.asked, endpoint or {})
         if not networks and mode != own.network_mode:
-            # It may be connected again, unlike one that was made without a network.
+            # Unlike a container created without a network, it can be connected again.
             usual = network_mode(container, (network.spec.name,))
             more = extra_fields.updated(more, {"NetworkMode": usual}, {})
         return replace(spec, asked=more, task=replace(spec.task, networks=networks, container=inner))

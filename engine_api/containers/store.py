@@ -1,4 +1,4 @@
-"""Writing the record of a container that was made by hand: the service that it is."""
+"""Gives access to the service record behind a standalone container, in order to change it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from pyswarm.objects import Service
 
 
 def by_hand(container: Container, way_out: str) -> Service:
-    """The service that a container made by hand is. Raises Conflict for one of a service, with the way out."""
+    """Return the service behind a standalone container. For a service's container, raises Conflict with the hint
+    `way_out`."""
     if container.service is None:
         assert container.task is not None, "a container is a service or a task"
         raise Conflict(
@@ -18,7 +19,7 @@ def by_hand(container: Container, way_out: str) -> Service:
 
 
 def changeable(container: Container, way_out: str) -> Service:
-    """The same of one that is to change while it runs. Raises Conflict for one that an earlier release has started."""
+    """Like `by_hand`, for a change to a running container. Raises Conflict if an earlier release started it."""
     if container.older:
         raise Conflict(
             f"container {container.name} was started by an earlier release: stop and start it first"

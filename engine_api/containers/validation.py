@@ -1,5 +1,5 @@
-"""What docker refuses of a container before it is made, and what it warns of, in the words that its clients look for;
-pure. The fields' types are not judged here: whoever reads them does."""
+"""Docker's validation errors and warnings for container creation, in the wording that its clients match on. Pure. Field
+types are checked not here but by the code that reads them."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from pyswarm.validation.validate import is_ip
 
 MIB = 1 << 20
 LEAST_MEMORY = 6 * MIB
-"""Bytes: with less no container can be started."""
+"""Minimum memory limit in bytes; no container can start with less."""
 LEAST_TIME = 1_000_000
-"""Nanoseconds."""
+"""Minimum health check duration, in nanoseconds."""
 _OPTIONS = {"bind": "BindOptions", "volume": "VolumeOptions", "tmpfs": "TmpfsOptions"}
 _MODES = {
     "IpcMode": ("IPC mode", "private|shareable|none|host|container:.+"),
@@ -26,12 +26,12 @@ _MODES = {
     "CgroupnsMode": ("cgroup namespace mode", "private|host"),
     "Isolation": ("isolation", "default"),
 }
-"""What docker calls each, and what it may be."""
+"""Docker's name for each mode, and a pattern of its valid values."""
 _CPU_SET = re.compile(r"(\d+(-\d+)?(,\d+(-\d+)?)*)?")
 
 
 def check(config: Json, host: Json) -> None:
-    """Raise Invalid for the first thing that is wrong."""
+    """Raise Invalid for the first problem found."""
     for reasons in (_of_process(config, host), _of_modes(host), _of_network(config, host), _of_mounts(host)):
         _refuse_first(reasons)
     _refuse_first(_of_health(as_object(config.get("Healthcheck"), "Healthcheck")))
@@ -47,15 +47,17 @@ def warnings(host: Json) -> Sequence[str]:
 
 
 def signal(name: str) -> int:
-    """Its number. Raises Invalid."""
+    """Return the signal's number. Raises Invalid."""
     try:
         return signal_number(name)
     except Invalid:
-        raise Invalid(f"invalid signal: {name}: write a name as SIGTERM, or a number from 1 to 64") from None
+        raise Invalid(
+            f"invalid signal: {name}: use a name such as SIGTERM, or a number from 1 to 64"
+        ) from None
 
 
 def restart(host: Json) -> None:
-    """Raise Invalid for a restart policy that cannot be followed."""
+    """Raise Invalid for an invalid restart policy."""
     policy = as_object(host.get("RestartPolicy"), "HostConfig.RestartPolicy")
     name, count = policy.get("Name") or "no", _number(policy, "MaximumRetryCount")
     known = ("no", "always", "on-failure", "unless-stopped")
@@ -71,7 +73,7 @@ def restart(host: Json) -> None:
 
 
 def limits(host: Json) -> None:
-    """Raise Invalid for limits that contradict each other or cannot be kept."""
+    """Raise Invalid for limits that are contradictory or out of range."""
     memory, swap, reserved = (_number(host, name) for name in ("Memory", "MemorySwap", "MemoryReservation"))
     cpus, quota, period = (_number(host, name) for name in ("NanoCpus", "CpuQuota", "CpuPeriod"))
     swappiness, weight, shares = (
@@ -111,7 +113,7 @@ def limits(host: Json) -> None:
 
 
 def processors(nano_cpus: int, cores: int) -> None:
-    """Raise Invalid for a share of the processors that the node has not."""
+    """Raise Invalid for a CPU limit above the node's CPU count."""
     if nano_cpus > cores * 1_000_000_000:
         raise Invalid(f"range of CPUs is from 0.01 to {cores}.00, as there are only {cores} CPUs available")
 
@@ -165,7 +167,7 @@ def _of_network(config: Json, host: Json) -> Iterator[str]:
 
 
 def extra_host(text: str) -> tuple[str, str]:
-    """Of `name:address` or `name=address`."""
+    """Split `name:address` or `name=address`."""
     name, _, address = text.partition("=" if "=" in text else ":")
     return name, address.strip("[]")
 
@@ -215,7 +217,7 @@ def _texts(host: Json, name: str) -> Sequence[str]:
 
 
 def _number(body: Json, name: str) -> int:
-    """0 for what is no number: whoever reads the field says so."""
+    """Return an integer field, or 0 if it is not a number. The code that reads the field reports the type error."""
     value = body.get(name)
     return int(value) if isinstance(value, int) else 0
 

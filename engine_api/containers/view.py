@@ -1,9 +1,8 @@
-"""The cluster's containers as Docker's Engine API shows them; pure.
+"""Renders the cluster's containers in the Engine API's format. Pure.
 
-A container is a task that has come to a node, and is called as Swarm calls it: `shop_web.1.TASK`. One that was made by
-hand is a service of one task (`ServiceSpec.standalone`): it keeps its id and name however often it is started, so these
-are the service's, and its state is that of the newest task.
-"""
+A container is a task that has reached a node, and is named as in Swarm: `shop_web.1.TASK`. A standalone container is a
+single-task service (`ServiceSpec.standalone`). It keeps its id and name across restarts, so these come from the
+service, while its state comes from the newest task."""
 
 from __future__ import annotations
 
@@ -29,17 +28,17 @@ from pyswarm.status.restarts import followed
 from pyswarm.status.tasks import last_made
 
 NO_TIME = "0001-01-01T00:00:00Z"
-"""Go's zero time: what has not happened yet."""
+"""Go's zero time, used for something that has not happened yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Container:
-    """One container."""
+    """A container: either a service's task or a standalone container."""
 
     task: Task | None
-    """None: never started."""
+    """None if the container was never started."""
     service: Service | None = None
-    """The service that it is, if it was made by hand."""
+    """The service behind a standalone container; None for a service's task."""
 
     @property
     def _record(self) -> Service | Task:
@@ -61,7 +60,7 @@ class Container:
 
     @property
     def created(self) -> float:
-        """Unix time."""
+        """Return the creation time in Unix seconds."""
         return self._record.meta.created_at
 
     @property
@@ -82,24 +81,24 @@ class Container:
         return container_state.state(self.task, by_hand=self.service is not None, again=self.again)
 
     def described(self, now: float) -> str:
-        """`Up 3 hours`"""
+        """Return the status text, such as `Up 3 hours`."""
         return container_state.described(self.task, now, by_hand=self.service is not None, again=self.again)
 
     @property
     def again(self) -> bool:
-        """Whether it is started anew when it has ended: one made by hand, as its restart policy says."""
+        """Return whether an exited standalone container will be restarted under its restart policy."""
         if self.service is None or self.task is None or self.service.spec.stopped:
             return False
         return followed(self.task, self.service)
 
     @property
     def running(self) -> bool:
-        """Whether it has processes, be they frozen."""
+        """Return whether it has processes, even paused ones."""
         return self.state in ("running", "paused")
 
     @property
     def node(self) -> str:
-        """The id of the node that it is on."""
+        """Return the id of its node."""
         if self.task is not None:
             return self.task.node_id
         places = [each.partition("==") for each in self.spec.placement.constraints]
@@ -107,11 +106,12 @@ class Container:
 
     @property
     def older(self) -> bool:
-        """Whether it runs since before containers made by hand had files of their own: its task has them."""
+        """Return whether it is a standalone container still running from a release in which its files belonged to its
+        task."""
         return self.service is not None and self.task is not None and self.running and not self.task.layer
 
     def reference(self) -> ContainerReference:
-        """What a node's commands call it by."""
+        """Return the arguments that identify it in node commands."""
         if self.service is None or self.older:
             return {"task": self.task.id if self.task is not None else self.id}
         run = Task(
@@ -126,21 +126,22 @@ class Container:
 
 
 def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Container]:
-    """All containers, the newest first."""
+    """Return all containers, newest first."""
     alone = {service.id: service for service in services if service.spec.standalone}
     runs: dict[str, list[Task]] = {id: [] for id in alone}
     found: list[Container] = []
     for task in tasks:
         if task.service_id in alone:
             runs[task.service_id].append(task)
-        elif task.status.container_id and not task.layer:  # else its container was removed
+        # A task with a layer belongs to a removed standalone container
+        elif task.status.container_id and not task.layer:
             found.append(Container(task=task))
     found += [Container(task=last_made(runs[id]), service=service) for id, service in alone.items()]
     return sorted(found, key=lambda each: (-each.created, each.id))
 
 
 def labels(container: Container) -> dict[str, str]:
-    """Its own, and Swarm's for one that is a service's."""
+    """Return the container's labels, including Swarm's labels if it belongs to a service."""
     if container.service is not None or container.task is None:
         return dict(container.spec.container.labels)
     return of_container(container.task)
@@ -150,7 +151,7 @@ def labels(container: Container) -> dict[str, str]:
 
 
 def traits(container: Container, networks: Mapping[str, Network], images: Mapping[str, Json]) -> Traits:
-    """What a container is chosen by. `networks` and `images` are as for `summary`."""
+    """Return the attributes that filters match against. `networks` and `images` are as for `summary`."""
     image = images.get(image_name(container), {})
     at = ports(container, image.get("Config") or {})
     places = endpoints(container, networks)
@@ -174,7 +175,7 @@ def traits(container: Container, networks: Mapping[str, Network], images: Mappin
 def summary(
     container: Container, status: str, networks: Mapping[str, Network], images: Mapping[str, Json]
 ) -> dict[str, Any]:
-    """An entry of `GET /containers/json`. `networks` are by id, `images` what is known of them by `image_name`."""
+    """Return an entry of `GET /containers/json`. `networks` is keyed by id, and `images` by `image_name`."""
     spec = container.spec.container
     image = images.get(image_name(container), {})
     entrypoint, command = host_config.command_line(spec, image.get("Config") or {})
@@ -197,26 +198,27 @@ def summary(
 
 
 def _image_as_said(container: Container) -> str:
-    """Without the digest that the managers have pinned a service's to."""
+    """Return the image name without the digest that the managers pin a service's image to."""
     name = container.spec.container.image
     return name if container.service is not None else human.image(name)
 
 
 def image_name(container: Container) -> str:
-    """What to look the image up by: its id, once there is a container, for the name may mean a newer one by now."""
+    """Return the key to look the image up by. Once the container exists this is the image id, since the name may now
+    refer to a newer image."""
     made = container.status.image_id
     return f"sha256:{made}" if made else container.spec.container.image
 
 
 def image_id(container: Container, image: Json) -> str:
-    """The image's id where it is known, else the digest that the name is pinned to."""
+    """Return the image's id if it is known, and otherwise the digest that the name is pinned to."""
     name = image_name(container)
     return str(image.get("Id") or (name if container.status.image_id else name.partition("@")[2]))
 
 
 def ports(container: Container, image: Json) -> list[dict[str, Any]]:
-    """Those published on the container's node, those that the routing mesh reaches, and while it runs the others that
-    are exposed. `image` is its image's Config."""
+    """Return the ports published on the container's node, those reached through the routing mesh and, while it runs,
+    its other exposed ports. `image` is the image's Config."""
     published = container.status.ports if container.running else ()
     found: list[dict[str, Any]] = [
         {
@@ -240,13 +242,13 @@ def ports(container: Container, image: Json) -> list[dict[str, Any]]:
 
 
 def network_mode(container: Container, attached: Collection[str]) -> str:
-    """What `--network` would say."""
+    """Return the container's network mode, as `--network` would specify it."""
     mode = container.spec.container.network_mode
     return mode or next(iter(attached), host_config.DEFAULT_NETWORK)
 
 
 def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str, dict[str, Any]]:
-    """The container's place on each network, by the network's name; without an address until it runs."""
+    """Return the container's endpoint on each network, by network name. Endpoints have no address until it runs."""
     mode = container.spec.container.network_mode
     if mode in OWN_NETWORKS:
         return {mode: _endpoint("", None, None, ())}
@@ -265,13 +267,13 @@ def endpoints(container: Container, networks: Mapping[str, Network]) -> dict[str
 
 
 def _names(container: Container, first: Iterable[str]) -> list[str]:
-    """With the names that every container has on a network."""
+    """Return `first` followed by the DNS names that every container has on a network."""
     names = (*first, container.id[:12], container.spec.container.hostname)
     return list(dict.fromkeys(filter(None, names)))
 
 
 def with_own_aliases(container: Container, places: Mapping[str, Json]) -> dict[str, Json]:
-    """Its places on networks as the API had them before 1.45."""
+    """Return the endpoints as API versions before 1.45 show them, with the default DNS names among the aliases."""
     return {
         name: place
         if name in (host_config.DEFAULT_NETWORK, *OWN_NETWORKS)
@@ -283,7 +285,7 @@ def with_own_aliases(container: Container, places: Mapping[str, Json]) -> dict[s
 def _endpoint(
     network: str, wish: NetworkAttachmentSpec | None, place: NetworkAttachment | None, gateways: Sequence[str]
 ) -> dict[str, Any]:
-    """What was asked for, and what became of it."""
+    """Build an EndpointSettings object from the requested and the actual attachment."""
     wish = wish or NetworkAttachmentSpec(target=network)
     addresses = [each.partition("/") for each in (place.addresses if place is not None else ())]
     four = next((each for each in addresses if ":" not in each[0]), ("", "", ""))
@@ -311,12 +313,12 @@ def _endpoint(
 
 
 def _fingerprint(network: str, place: NetworkAttachment) -> str:
-    """As long as docker's ids: some clients take none for not being connected."""
+    """Return an endpoint id as long as Docker's. Some clients treat a missing one as not connected."""
     return hashlib.sha256(f"{network} {place.mac_address} {place.addresses}".encode()).hexdigest()
 
 
 def mount_point(mount: Mount) -> dict[str, Any]:
-    """A mount as it is in the container."""
+    """Return a mount as an entry of the container's Mounts."""
     named = {"Name": mount.source, "Driver": "local"} if mount.type == "volume" else {}
     return {
         "Type": mount.type,
@@ -330,7 +332,7 @@ def mount_point(mount: Mount) -> dict[str, Any]:
 
 
 def with_places(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
-    """With the directories of volumes, which lie below every node's `state` alike."""
+    """Fill in each volume's source directory, which is at the same path below `state` on every node."""
     mounts = [
         {**each, "Source": f"{state}/agent/volumes/{each['Name']}/_data"} if each.get("Name") else each
         for each in shown["Mounts"]
@@ -342,7 +344,8 @@ def with_places(shown: Mapping[str, Any], state: str) -> dict[str, Any]:
 
 
 def inspect(container: Container, networks: Mapping[str, Network], image: Json) -> dict[str, Any]:
-    """`GET /containers/ID/json`; `image` is what `GET /images/NAME/json` says of its image, {} where nobody knows."""
+    """Return the response to `GET /containers/ID/json`. `image` is the response to `GET /images/NAME/json`, or {} if
+    the image is unknown."""
     spec, own = container.spec.container, image.get("Config") or {}
     entrypoint, command = host_config.command_line(spec, own)
     words = [*entrypoint, *command] or [""]
@@ -396,7 +399,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
 
 
 def _with_full_links(shown: dict[str, Any], container: Container) -> dict[str, Any]:
-    """Those of the HostConfig as docker writes them, and tools compare them: `/db:/web/alias`."""
+    """Rewrite HostConfig.Links to the full form that Docker shows and tools compare: `/db:/web/alias`."""
     if (
         not shown["HostConfig"]["Links"]
         or host_config.DEFAULT_NETWORK not in shown["NetworkSettings"]["Networks"]
@@ -408,7 +411,7 @@ def _with_full_links(shown: dict[str, Any], container: Container) -> dict[str, A
 
 
 def _wanted_ports(container: Container) -> Sequence[PortConfig]:
-    """What was asked to be published on the node."""
+    """Return the ports that the container asked to publish on its node."""
     if container.service is not None:
         return container.service.spec.endpoint.ports
     assert container.task is not None, "a container is a service or a task"
@@ -416,7 +419,7 @@ def _wanted_ports(container: Container) -> Sequence[PortConfig]:
 
 
 def _bound_ports(container: Container, image: Json) -> dict[str, Any]:
-    """Every port that is exposed, with where it is published, or null."""
+    """Map every exposed port to its host bindings, or to null if it is not published."""
     found: dict[str, Any] = {
         f"{port['PrivatePort']}/{port['Type']}": None for port in ports(container, image)
     }
@@ -430,7 +433,7 @@ def _bound_ports(container: Container, image: Json) -> dict[str, Any]:
 
 
 def _first(attached: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-    """What older clients read beside the networks: the place on the default one."""
+    """Return the top-level network fields that older clients read, taken from the endpoint on the default network."""
     place = attached.get("bridge") or _endpoint("", None, None, ())
     names = (
         *("EndpointID", "Gateway", "GlobalIPv6Address", "GlobalIPv6PrefixLen"),
@@ -459,7 +462,7 @@ def _state(container: Container) -> dict[str, Any]:
 
 
 def exit_code(status: TaskStatus) -> int:
-    """What the container ended with; 0 while it runs. One that could not be started has docker's code for that."""
+    """Return the container's exit code: 0 while it runs, and Docker's code for a failed start if it could not start."""
     if status.exit_code is not None:
         return status.exit_code
     return (
@@ -473,8 +476,8 @@ def exit_code(status: TaskStatus) -> int:
 def stats(
     container: Container, use: ContainerStats, before: ContainerStats | None, cores: int
 ) -> dict[str, Any]:
-    """`GET /containers/ID/stats`. Clients make a share of the processors of two looks: time that the container used
-    over time that all processors had."""
+    """Return the response to `GET /containers/ID/stats`. Clients compute CPU usage from two samples, as the container's
+    CPU time divided by the system's."""
     return {
         "id": container.id,
         "name": f"/{container.name}",
@@ -509,7 +512,7 @@ _BLOCK_FIGURES = (
     *("io_serviced_recursive", "io_queue_recursive", "io_service_time_recursive", "io_wait_time_recursive"),
     *("io_merged_recursive", "io_time_recursive", "sectors_recursive"),
 )
-"""Null for docker, too, where cgroups are of version 2."""
+"""Docker also reports these as null on cgroup v2."""
 _NOTHING = ContainerStats(task_id="")
 
 
@@ -520,7 +523,7 @@ def _processors(use: ContainerStats, cores: int) -> dict[str, Any]:
             "usage_in_kernelmode": 0,
             "usage_in_usermode": use.cpu_nanos,
         },
-        # It counts on from 0 where it does not fit into 64 bits any more, as the kernel's counters do.
+        # Wraps around at 64 bits, as the kernel's counters do.
         "system_cpu_usage": round(use.timestamp * cores * 1_000_000_000) % (1 << 64),
         "online_cpus": cores,
         "throttling_data": {"periods": 0, "throttled_periods": 0, "throttled_time": 0},

@@ -1,4 +1,4 @@
-"""Waiting for what becomes of a container."""
+"""Waits for changes in a container's state."""
 
 from __future__ import annotations
 
@@ -18,28 +18,29 @@ from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import last_made
 
 PATIENCE = 10.0
-"""Most seconds that the managers have to learn what a node has done."""
+"""Maximum number of seconds to wait for the managers to learn of a change on a node."""
 
 
 _PLACE = re.compile(r"^mounts\[\d+\]: (?=invalid mount config)")
-"""What stands before docker's own words for it."""
+"""Matches the field path that precedes Docker's own error text."""
 
 
 class NotStarted(PyswarmError):
-    """A container could not be started; the text is why, as clients show it."""
+    """A container could not be started. The message is the reason, as clients show it."""
 
 
 class BadCommand(NotStarted, Invalid):
-    """Its program is not there, or cannot be run: the client's mistake."""
+    """The container's command is missing or not executable, which is a client error."""
 
 
 def changes(client: Client, kind: str, key: str, id: str) -> AsyncGenerator[EventMessage]:
-    """What exists, then each change."""
+    """Stream the existing objects that match, then every change to them."""
     return resumable_streams.objects(client, [("type", kind), (key, id)])
 
 
 async def end(client: Client, container: Container) -> TaskStatus:
-    """The status that a container ends with: of its present run, or of the next one if there is none."""
+    """Wait for the container's current run to end (or its next run, if it is not running) and return the final
+    status."""
     now = container.task
     inclusive = now is not None and not terminal(now.status.state)
     key, id = ("service", container.id) if container.service is not None else ("id", container.id)
@@ -56,12 +57,13 @@ async def end(client: Client, container: Container) -> TaskStatus:
 
 
 def follows(task: Task, former: Task | None) -> bool:
-    """Whether the task was made after another one of its service."""
+    """Return whether `task` was created after `former`, another task of the same service."""
     return former is None or last_made((former, task)) is not former
 
 
 async def seen(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) -> None:
-    """Returns when the managers know of what its node has done with a task: so does the client's next question."""
+    """Wait until the managers have recorded a change that a node made to a task, so that the client's next request sees
+    it."""
     with suppress(TimeoutError):
         async with asyncio.timeout(PATIENCE), aclosing(changes(client, "task", "id", task.id)) as events:
             async for event in events:
@@ -71,7 +73,7 @@ async def seen(client: Client, task: Task, holds: Callable[[TaskStatus], bool]) 
 
 
 async def removal(client: Client, service: Service) -> None:
-    """Returns when the service is gone."""
+    """Wait until the service is removed."""
     async with aclosing(changes(client, "service", "id", service.id)) as events:
         found = False
         async for event in events:
@@ -81,8 +83,8 @@ async def removal(client: Client, service: Service) -> None:
 
 
 async def started(client: Client, service: Service, former: Task | None) -> Task:
-    """The task that a service was given after `former`, when its process runs or has ended already. Raises NotStarted
-    with the reason why it does not come to that."""
+    """Wait until the service's next task after `former` has started its process, and return it. Raises NotStarted with
+    the reason if it cannot start."""
     async with aclosing(changes(client, "task", "service", service.id)) as events:
         async for event in events:
             task = event.object.task
@@ -96,5 +98,5 @@ async def started(client: Client, service: Service, former: Task | None) -> Task
                 error = task_error(status)
                 bad_command = error and error.code in (Code.COMMAND_NOT_FOUND, Code.COMMAND_NOT_EXECUTABLE)
                 kind = BadCommand if bad_command else NotStarted
-                raise kind(reason or f"the container ended before it was started: {status.message}")
+                raise kind(reason or f"the container stopped before it could start: {status.message}")
     raise NotStarted("the container was removed before it was started")

@@ -1,5 +1,5 @@
-"""What clients do to this manager's node through the API, as events: with images and volumes, and in containers. The
-managers' own objects do not tell of it, so it is heard here."""
+"""Events for actions that clients perform on this manager's node through the API, on images, volumes and containers.
+The cluster's objects do not reflect these actions, so they are recorded here."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from pyswarm.images.references import familiar, parse
 from pyswarm.objects import Network
 
 Told = tuple[str, str, str, Mapping[str, str]]
-"""Type, action, id and attributes."""
+"""An event's type, action, id and attributes."""
 KEPT = 256
-"""Events that are remembered for clients that ask for the past: as many as docker does."""
+"""Number of events kept for clients that request past events; the same as in Docker."""
 
 
 class LocalEventBus:
-    """Between those who do something and those who listen."""
+    """Delivers local events from request handlers to listeners."""
 
     def __init__(self) -> None:
         self._listeners: set[asyncio.Queue[Message]] = set()
@@ -37,12 +37,12 @@ class LocalEventBus:
             queue.put_nowait(message)
 
     def since(self, moment: float) -> list[Message]:
-        """What is still remembered of the time from then on."""
+        """Return the retained events from that time on."""
         return [each for each in self._past if each["timeNano"] >= moment * 1e9]
 
     @contextmanager
     def listen(self) -> Generator[AsyncIterator[Message]]:
-        """The messages of the time of the block."""
+        """Yield a stream of the events published while the block runs."""
         queue: asyncio.Queue[Message] = asyncio.Queue()
         self._listeners.add(queue)
 
@@ -60,25 +60,25 @@ KEY = web.AppKey("deeds", LocalEventBus)
 
 
 def in_container(call: Call, container: Container, action: str, **attributes: str) -> None:
-    """Tell of something that was done to a container."""
+    """Publish an event for an action on a container."""
     told = container_message(container, action, call.backend.clock.now(), attributes)
     call.request.app[KEY].tell(told)
 
 
 def tell(call: Call, kind: str, action: str, id: str, attributes: Mapping[str, str]) -> None:
-    """Tell of anything else that was done on this node."""
+    """Publish an event for any other action on this node."""
     now = call.backend.clock.now()
     call.request.app[KEY].tell(message(kind, action, id, attributes, now, "local"))
 
 
 def to_image(call: Call, action: str, id: str, name: str = "") -> None:
-    """Tell of what was done to an image; without a name it is called by its id."""
+    """Publish an event for an action on an image. Without a name, the id is used as the name."""
     id = id if id.startswith("sha256:") else f"sha256:{id}"
     tell(call, "image", action, id, {"name": name or id})
 
 
 def on_network(call: Call, network: Network, action: str, container: Container) -> None:
-    """Tell of a container that came to a network or left it while it runs."""
+    """Publish an event for a running container that connected to or disconnected from a network."""
     tell(call, "network", action, network.id, membership(network, container))
 
 
@@ -96,7 +96,7 @@ def _pushed(call: Call, answer: Any) -> Iterator[Told]:
 
 
 def _by_name(action: str, text: str) -> Told:
-    """docker's id of an image on its way is its name."""
+    """Build a pull or push event, in which Docker uses the image's name as its id."""
     return "image", action, familiar(text), {"name": familiar(parse(text).repository)}
 
 
@@ -135,11 +135,11 @@ ROUTES: Mapping[tuple[str, str], Callable[[Call, Any], Iterator[Told]]] = {
     ("POST", "/volumes/prune"): _pruned("volume"),
     ("POST", "/build/prune"): _pruned("builder"),
 }
-"""What an answered request has done, where the answer says it."""
+"""Derives events from a successful response, for routes whose response shows what was done."""
 
 
 def answered(call: Call, route: tuple[str, str], response: web.StreamResponse) -> None:
-    """Tell of what a request has done."""
+    """Publish the events for a completed request."""
     told = ROUTES.get(route)
     if told is None or response.status >= 400:
         return

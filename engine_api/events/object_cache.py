@@ -1,4 +1,4 @@
-"""What is known of the cluster's objects while their changes are told as docker's events."""
+"""Caches the cluster's objects while their changes are converted to Docker events."""
 
 from __future__ import annotations
 
@@ -11,32 +11,32 @@ from pyswarm.objects import Network, Service
 
 
 class Memory:
-    """What is known of the cluster's objects while their changes are told."""
+    """The last known state of the cluster's objects, needed to describe each change as a Docker event."""
 
     def __init__(self) -> None:
         self._watched: dict[str, Watched] = {}
         self._names: dict[str, tuple[str, str]] = {}
-        """Kind and name."""
+        """Kind and name by object id."""
         self._own: dict[str, Service] = {}
-        """Services that are containers which people made by hand."""
+        """The services that are standalone containers."""
         self._networks: dict[str, Network] = {}
         self.begun = False
-        """Whether all that exists is known, so that what is new is news."""
+        """Whether the initial snapshot is complete, so that any further object is new."""
         self.cut = False
-        """Whether the leader was lost since: what exists is compared with what is known."""
+        """Whether the leader was lost since then, in which case the next snapshot is compared with the cache."""
         self._found: set[str] = set()
 
     async def recall(self, client: Client) -> None:
-        """What events of the past speak of."""
+        """Load the objects that past events refer to."""
         self._own = {each.id: each for each in await client.services() if each.spec.standalone}
         self._networks = {each.id: each for each in await client.networks()}
 
     def cut_off(self) -> None:
-        """The leader was lost."""
+        """Record that the leader was lost."""
         self.cut, self._found = self.begun, set()
 
     def messages(self, event: EventMessage) -> list[Message]:
-        """What docker tells of a change."""
+        """Convert a change to Docker events."""
         if event.action == "synced":
             return self._forget_missing(event.time)
         obj, before = unbox(event.object), self._watched.get(event.id)
@@ -61,7 +61,7 @@ class Memory:
         return told
 
     def _forget_missing(self, time: float) -> list[Message]:
-        """What was removed while nobody led: no more than its name is known."""
+        """Return removal events for objects that disappeared while there was no leader. Only their names are known."""
         gone = [id for id in self._watched if id not in self._found]
         told = [
             message(kind, "remove", id, {"name": name}, time)

@@ -1,4 +1,4 @@
-"""What changes in the cluster, as it happens."""
+"""GET /events: streams changes in the cluster as they happen."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from pyswarm.errors import Invalid, Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
 PAST = 0.5
-"""Seconds that the cluster's past has to come, so that it is told in order with this process's."""
+"""Seconds to wait for the cluster's past events, so that they can be merged in order with this process's."""
 
 
 async def events(call: Call) -> web.StreamResponse:
-    """With `since` those first that the leader and this process still know; ends at `until`. Whoever has read the
-    answer's head hears of all that happens from then on."""
+    """Stream events until `until`. With `since`, start with the past events that the leader and this process retain. A
+    client that has read the response headers misses no later event."""
     filters = checked(call.filters())
     known, since = call.request.app[KEY], call.moment("since")
     if 0 < call.moment("until") < since:
@@ -34,7 +34,7 @@ async def events(call: Call) -> web.StreamResponse:
             f"`since` time ({call.text('since')}) cannot be after `until` time ({call.text('until')})"
         )
     person = caller(call.request)
-    # What clients did to containers and images is not told apart by stacks.
+    # Local events are not attributed to stacks, so they cannot be filtered by a user's permissions.
     stranger = person is not None and person.role == "user"
 
     async def write(message: Message) -> None:
@@ -52,7 +52,7 @@ async def events(call: Call) -> web.StreamResponse:
                     await write(message)
 
         async with aclosing(_of_the_cluster(call)) as changes:
-            await anext(changes, None)  # it may have ended already
+            await anext(changes, None)  # the stream may already have ended
             response = await begun(call, "application/json")
             async with run_concurrently(of_clients()):
                 async for message in changes:
@@ -64,14 +64,14 @@ async def events(call: Call) -> web.StreamResponse:
 
 
 async def _until(past: deque[Message], moment: float, write: Callable[[Message], Awaitable[None]]) -> None:
-    """Write those of the past that were before a moment (Unix nanoseconds)."""
+    """Write the past events up to `moment` (Unix nanoseconds)."""
     while past and past[0]["timeNano"] <= moment:
         await write(past.popleft())
 
 
 async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
-    """What the managers' objects tell, whoever leads. The first message is an empty one: from then on nothing is
-    missed."""
+    """Yield the events of the cluster's objects, across leader changes. The first message is empty and marks the point
+    from which nothing is missed."""
     since, until = call.moment("since"), call.moment("until")
     memory, retries = Memory(), RetryWindow()
     if since:
@@ -79,7 +79,7 @@ async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
         memory.begun = True
         yield {}
     while True:
-        # What exists tells what an update has changed; of the past that is not known.
+        # The snapshot shows what an update changed; for past events that is unknown.
         source = call.client.events(
             after=1 if since and not memory.cut else 0, snapshot=not since or memory.cut, marked=True
         )

@@ -1,5 +1,5 @@
-"""Changes of the cluster as the events that docker tells: those of Swarm's nouns, and those of containers, which are
-stages of tasks; pure."""
+"""Converts cluster changes to Docker events: those of Swarm objects, and container events, which derive from task
+states. Pure."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, Tas
 from pyswarm.specs import Mount
 
 Watched = Mapping[str, str]
-"""What an update is told of: `replicas` becomes `replicas.old` and `replicas.new`."""
+"""The attributes that an update event reports: `replicas` becomes `replicas.old` and `replicas.new`."""
 Message = dict[str, Any]
 NOUNS = ("service", "node", "network", "secret", "config")
 _STAGES = ("", "create", "start", "die")
-"""Of a container, in order."""
+"""A container's lifecycle stages, in order."""
 FILTERS = (
     *(
         "config",
@@ -39,7 +39,7 @@ FILTERS = (
 
 
 def watched(obj: Object | None) -> Watched:
-    """Of an object, as it is now."""
+    """Return the current values of an object's watched attributes."""
     match obj:
         case Service():
             status = obj.update_status
@@ -87,12 +87,12 @@ def messages(
     own: Mapping[str, Service] | None = None,
     networks: Mapping[str, Network] | None = None,
 ) -> list[Message]:
-    """What docker tells of one change. `before` is what was `watched` until then, None if it is not known; `own`
-    the services by id that are containers which people made by hand; `networks` those by id that are known."""
+    """Convert one change to Docker events. `before` holds the previously `watched` attributes, or None if unknown.
+    `own` holds the services of standalone containers and `networks` the known networks, both by id."""
     if isinstance(obj, Task):
         service = (own or {}).get(obj.service_id)
         if obj.layer and service is None:
-            return []  # the last trace of a container that is gone already
+            return []  # a leftover task of a container that is already removed
         return _of_container(event, Container(task=obj, service=service), before, networks or {})
     if isinstance(obj, Service) and obj.spec.standalone:
         return _of_own(event, obj, before)
@@ -100,7 +100,7 @@ def messages(
         return []
     told = _changed(before, watched(obj)) if event.action == "update" and before is not None else {}
     if event.action == "update" and isinstance(obj, Node) and not told:
-        return []  # no more than a heartbeat's figures
+        return []  # only heartbeat data changed
     if isinstance(obj, Network) and obj.spec.scope == "local":
         action = "destroy" if event.action == "remove" else event.action
         attributes = {"name": event.name, "type": obj.spec.driver.name}
@@ -109,7 +109,7 @@ def messages(
 
 
 def _of_own(event: EventMessage, service: Service, before: Watched | None) -> list[Message]:
-    """Of the record of a container made by hand: it is made, called anew, and removed."""
+    """Return the create, rename or destroy event for a standalone container's record."""
     container = Container(task=None, service=service)
     former = (before or {}).get("name", service.spec.name)
     if event.action == "update" and former != service.spec.name:
@@ -151,9 +151,9 @@ def _of_container(
 
 
 def _taken_away(container: Container, networks: Mapping[str, Network], time: float) -> list[Message]:
-    """Of one whose record goes in the moment in which it ends, so that nobody learns how: as if by the signal that it
-    was sent. One made by hand is killed, a service's is told to stop."""
-    assert container.task is not None, "it ran"
+    """Return the events for a container whose record is removed as it exits, so that its exit code is unknown. Assumes
+    that it died of the signal sent: SIGKILL for a standalone container, SIGTERM for a service's."""
+    assert container.task is not None, "a container that ran has a task"
     signal = 9 if container.service is not None else 15
     task = replace(container.task, status=replace(container.status, exit_code=128 + signal))
     kill = container_message(container, "kill", time, {"signal": str(signal)})
@@ -163,7 +163,7 @@ def _taken_away(container: Container, networks: Mapping[str, Network], time: flo
 def _with_causes(
     container: Container, action: str, networks: Mapping[str, Network], time: float
 ) -> list[Message]:
-    """What is told of a container, after what is told of its volumes and networks then."""
+    """Return a container event, preceded by the volume and network events that go with it."""
     before: list[Message] = []
     if action == "start":
         before = [*_volumes(container, "mount", time), *_places(container, networks, "connect", time)]
@@ -173,14 +173,14 @@ def _with_causes(
 
 
 def _places(container: Container, networks: Mapping[str, Network], action: str, time: float) -> list[Message]:
-    """Of the networks that a container comes to or leaves."""
+    """Return the events for the networks that a container connects to or disconnects from."""
     places = container.task.networks if container.task is not None else ()
     known = [networks[each.network_id] for each in places if each.network_id in networks]
     return [message("network", action, each.id, membership(each, container), time, "local") for each in known]
 
 
 def _volumes(container: Container, action: str, time: float) -> list[Message]:
-    """Of the volumes that a container begins or ends to use."""
+    """Return the events for the volumes that a container mounts or unmounts."""
     return [
         message("volume", action, each.source, _mounting(each, container, action), time, "local")
         for each in container.spec.container.mounts
@@ -189,7 +189,7 @@ def _volumes(container: Container, action: str, time: float) -> list[Message]:
 
 
 def membership(network: Network, container: Container) -> Mapping[str, str]:
-    """What is told of a container on a network."""
+    """Return the attributes of a network connect or disconnect event."""
     return {"container": container.id, "name": network.spec.name, "type": network.spec.driver.name}
 
 
@@ -206,10 +206,10 @@ def _mounting(mount: Mount, container: Container, action: str) -> Mapping[str, s
 
 
 def _steps(container: Container, stage: str) -> Sequence[str]:
-    """docker's words for a container's way into a stage."""
+    """Return Docker's event actions for a container entering a stage."""
     status = container.status
     if stage == "create" and container.service is not None:
-        return ()  # it was made before it was started
+        return ()  # its create event was sent when its record was created
     if stage != "die":
         return (stage,)
     stopped = status.state == TaskState.SHUTDOWN
@@ -224,7 +224,7 @@ def _steps(container: Container, stage: str) -> Sequence[str]:
 def container_message(
     container: Container, action: str, time: float, more: Mapping[str, str] | None = None
 ) -> Message:
-    """What is told of a container, with the form of old first, which tools that watch containers still read."""
+    """Build a container event. It starts with the legacy fields, which tools that watch containers still read."""
     image = container.spec.container.image.partition("@")[0]
     status = container.status
     ran = max(0, int((status.finished_at or time) - status.started_at))
@@ -249,7 +249,7 @@ def message(
 
 
 def checked(filters: Iterable[tuple[str, str]]) -> Filters:
-    """Raises Invalid for one that docker does not have."""
+    """Group the filters by key. Raises Invalid for a filter that Docker does not have."""
     return by_key(filters, FILTERS)
 
 

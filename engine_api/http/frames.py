@@ -1,4 +1,4 @@
-"""Two streams on one connection: each piece of output stands behind a head of eight bytes."""
+"""Multiplexes two streams on one connection: each chunk of output is preceded by an 8-byte header."""
 
 from __future__ import annotations
 
@@ -7,20 +7,21 @@ import struct
 from engine_api.http import versions
 
 MULTIPLEXED = "application/vnd.docker.multiplexed-stream"
-"""The type of an answer of such frames."""
+"""Content type of a multiplexed response."""
 RAW = "application/vnd.docker.raw-stream"
-"""The type of what a terminal shows, as it comes."""
+"""Content type of raw terminal output."""
 HEAD = struct.Struct(">BxxxI")
-"""Number of the stream, and bytes that follow."""
+"""Frame header: the stream number and the payload length."""
 _STREAMS = {"stdin": 0, "stdout": 1, "stderr": 2, "error": 3}
 OUTPUTS = {name.encode(): _STREAMS[name] for name in ("stdout", "stderr")}
 
 
 def media_type(path: str, *, terminal: bool) -> str:
-    """Of the answer to a request: before version 1.42 of the API, frames had none of their own."""
+    """Return the content type for a stream response. Before API version 1.42, multiplexed streams had no type of their
+    own."""
     return RAW if terminal or versions.asked(path) < (1, 42) else MULTIPLEXED
 
 
 def framed(stream: str, data: bytes) -> bytes:
-    """A piece of `stdout` or `stderr`; or an `error` of the server's, at which clients stop."""
+    """Frame a chunk of `stdout` or `stderr`, or a server `error`, at which clients stop reading."""
     return HEAD.pack(_STREAMS[stream], len(data)) + data

@@ -1,4 +1,4 @@
-"""Lists as JSON: entries that are encoded once, and long lists that are sorted on disk and sent in parts."""
+"""JSON list responses: entries are encoded once and cached, and long lists are sorted on disk and streamed in parts."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from engine_api.http.request import Call, begun
 from pyswarm.docker.container_filters import Place
 
 IN_MEMORY = 1_000
-"""Entries of a list that are kept, sorted and sent at a time."""
+"""Number of list entries that are cached, sorted and sent at a time."""
 
 Sources = TypeVarTuple("Sources")
 
@@ -24,12 +24,12 @@ def encoded(entry: object) -> bytes:
 
 
 def answer_of(entries: Iterable[bytes]) -> web.Response:
-    """A list of `encoded` entries."""
+    """Return a response with a list of `encoded` entries."""
     return web.Response(body=b"[%b]\n" % b",".join(entries), content_type="application/json")
 
 
 async def sent_in_parts(call: Call, entries: Iterator[bytes]) -> web.StreamResponse:
-    """The same, of any length."""
+    """Respond with a list of `encoded` entries of any length, streaming it if it is long."""
     part = list(islice(entries, IN_MEMORY))
     if len(part) < IN_MEMORY:
         return answer_of(part)
@@ -42,14 +42,14 @@ async def sent_in_parts(call: Call, entries: Iterator[bytes]) -> web.StreamRespo
 
 
 class Entries(Generic[*Sources]):
-    """Remembers what a pure function made of each object. Tools ask again and again, and little has changed."""
+    """Caches the encoded result of a pure function for each object, since tools poll often and little changes."""
 
     def __init__(self, make: Callable[[*Sources], object]) -> None:
         self._make = make
         self._known: dict[str, tuple[tuple[*Sources], bytes]] = {}
 
     def of(self, id: str, *sources: *Sources) -> bytes:
-        """The entry, encoded. Nobody may change the `sources` afterwards."""
+        """Return the encoded entry. The caller must not modify `sources` afterwards."""
         known = self._known.get(id)
         if known is None or known[0] != sources:
             if len(self._known) >= IN_MEMORY:
@@ -59,7 +59,7 @@ class Entries(Generic[*Sources]):
 
 
 class Sorted:
-    """Entries by their places. Many of them wait in a temporary database, which has no name and goes with `close`."""
+    """Sorts entries by position. Large numbers spill to an unnamed temporary database, which `close` deletes."""
 
     def __init__(self) -> None:
         self._few: list[tuple[Place, bytes]] = []

@@ -1,4 +1,4 @@
-"""What a node says while it works, as the lines of JSON that docker's clients print."""
+"""Converts a node's progress output to the JSON lines that Docker's clients print."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from pyswarm.remote.node_client import Say, pieces
 CHUNK = 512 * 1024
 Line = Mapping[str, Any]
 _CODE = re.compile(r"returned a non-zero code: (\d+)")
-"""What a failed step of a build ended with."""
+"""Matches the exit code of a failed build step."""
 
 
 async def told(
@@ -32,7 +32,7 @@ async def told(
     *,
     begun: bool = False,
 ) -> web.StreamResponse:
-    """Do the work, and answer with what `lines` makes of it."""
+    """Run `work` and stream the JSON lines that `lines` produces from it."""
     return await stream(call, lines(work, line, last), worded, begun=begun)
 
 
@@ -41,7 +41,8 @@ async def lines(
     line: Callable[[str], Line | None],
     last: Callable[[Any], list[Line]],
 ) -> AsyncGenerator[Line]:
-    """Do the work: a line for each thing that it says (None: none), then the `last` ones for its result."""
+    """Run `work`, yielding `line(text)` for each progress message (unless it is None), then the `last` lines for its
+    result."""
     said: asyncio.Queue[str | None] = asyncio.Queue()
     async with run_concurrently(work(said.put_nowait)) as (working,):
         working.add_done_callback(lambda _: said.put_nowait(None))
@@ -59,8 +60,8 @@ async def stream(
     *,
     begun: bool = False,
 ) -> web.StreamResponse:
-    """Answer with lines. What fails before the first one is an error as any other, unless the answer is to have
-    `begun`; after that it is the last line. `worded` is what clients read of an error."""
+    """Stream JSON lines. A failure before the first line is a normal error response, unless `begun` sends the headers
+    first; a later failure becomes the last line. `worded` rewrites error messages for the client."""
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
     if begun:
         await response.prepare(call.request)
@@ -86,15 +87,15 @@ async def stream(
 
 
 def body(call: Call) -> AsyncIterator[bytes]:
-    """The request's body in pieces."""
+    """Return the request body as a stream of chunks."""
     return filled(call.request.content, CHUNK)
 
 
 async def sent(
     call: Call, response: web.StreamResponse, asked: NodeRequest[Any], *, node: str = ""
 ) -> web.StreamResponse:
-    """Answer with the data that a node ("": this manager's) gives. What fails before its first piece is an error as any
-    other."""
+    """Stream the data that a node sends ("" for this manager's node). A failure before the first chunk is a normal
+    error response."""
     async with aclosing(pieces(call.client, asked, node=node)) as data:
         async for piece in data:
             await response.prepare(call.request)

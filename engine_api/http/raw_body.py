@@ -1,8 +1,7 @@
-"""A request's body as it comes over the connection, for a program that reads the rest of it by itself.
+"""Captures a request body as it arrives on the connection, so that another program can read the rest directly.
 
-The HTTP server has read some of it when a handler begins, and does not tell where in a chunk it has stopped. So what
-arrives of an upload is kept until then.
-"""
+The HTTP server has already read part of the body when a handler starts, and does not expose where in a chunk it
+stopped. The raw bytes of an upload are therefore recorded until then."""
 
 from __future__ import annotations
 
@@ -13,18 +12,18 @@ from contextlib import contextmanager
 from aiohttp import hdrs, web
 
 KEPT = 4 << 20
-"""Bytes; the HTTP server stops reading at a fraction of it while nobody asks for the body."""
+"""Maximum bytes recorded. The HTTP server stops reading at a fraction of this while no handler reads the body."""
 _UPLOAD = b"PUT "
 _LENT = web.RequestKey("lent", bool)
 
 
 class Recorder(asyncio.Protocol):
-    """Stands in front of the HTTP server's protocol on a connection without TLS."""
+    """Wraps the HTTP server's protocol on a connection without TLS, and records incoming uploads."""
 
     def __init__(self, server: asyncio.Protocol) -> None:
         self._server = server
         self.upload: bytearray | None = bytearray()
-        """What has come since the last answer; None if that is no upload from its first byte on."""
+        """The bytes received since the last response, or None if they are not an upload from its first byte."""
         self.connection_made, self.connection_lost = server.connection_made, server.connection_lost
         self.pause_writing, self.resume_writing = server.pause_writing, server.resume_writing
         self.eof_received = server.eof_received
@@ -43,7 +42,8 @@ def _recorder(request: web.Request) -> Recorder | None:
 
 
 async def answering(request: web.Request, response: web.StreamResponse) -> None:
-    """Before each answer: what comes after it is another request, or the connection ends."""
+    """Reset the recording before each response, since the next bytes belong to another request. A lent connection is
+    closed instead."""
     if _LENT in request:
         response.headers[hdrs.CONNECTION] = "close"
     if (recorder := _recorder(request)) is not None:
@@ -52,8 +52,8 @@ async def answering(request: web.Request, response: web.StreamResponse) -> None:
 
 @contextmanager
 def lent(request: web.Request) -> Generator[tuple[bytes, int] | None]:
-    """What has come of a body in chunks, and the descriptor from which the borrower reads the rest during the block.
-    None for a body that has to be read the usual way."""
+    """Lend the connection of a chunked upload. Yields the raw body received so far and the descriptor from which to
+    read the rest, or None if the body must be read normally."""
     recorder, transport = _recorder(request), request.transport
     upload = recorder.upload if recorder is not None else None
     head, _, body = bytes(upload or b"").partition(b"\r\n\r\n")
@@ -67,7 +67,7 @@ def lent(request: web.Request) -> Generator[tuple[bytes, int] | None]:
         yield None
         return
     request[_LENT] = True
-    request.protocol.close()  # once it has answered; until then it drops what comes
+    request.protocol.close()  # closes after the response; until then it discards incoming data
     transport.pause_reading()
     try:
         yield body, transport.get_extra_info("socket").fileno()

@@ -1,4 +1,4 @@
-"""One request of a Docker client: what it asks, read strictly, and the ways to answer it."""
+"""A request from a Docker client, with strict parsing of its parameters, and helpers to build responses."""
 
 from __future__ import annotations
 
@@ -26,37 +26,38 @@ from pyswarm.transport.pki import PEOPLE, identity
 from pyswarm.transport.rpc import Peer
 
 BODY_TIMEOUT = 30.0
-"""Seconds that a client has to send a body of JSON."""
+"""Seconds that a client has to send a JSON body."""
 _NO = ("", "0", "no", "false", "none")
-"""What the Engine API takes for false; every other word is true."""
+"""The values that the Engine API treats as false. Any other value is true."""
 
 Pairs = tuple[tuple[str, str], ...]
 CLIENT = web.RequestKey("client", Client)
-"""The control API as whoever has sent the request."""
+"""The control API client that acts as the request's sender."""
 
 
 @dataclass(frozen=True, slots=True)
 class Backend:
-    """What the answers come from."""
+    """The resources that handlers use to answer requests."""
 
     client: Client
-    """This manager's own control API: any manager answers, and the roles of callers are checked there."""
+    """Client of this manager's control API. Any manager can answer, and checks the caller's roles there."""
     config: NodeConfig
     clock: Clock
     locked: bool = False
-    """Whether this manager waits for its unlock key."""
+    """Whether this manager is waiting for its unlock key."""
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request. What it gets wrong is raised as Invalid, and names the parameter."""
+    """A request. Invalid input is raised as Invalid, naming the parameter."""
 
     request: web.Request
     backend: Backend
 
     @property
     def client(self) -> Client:
-        """The control API as the person who asks: the managers judge what they may."""
+        """Return a control API client that acts as the calling user, so that the managers enforce that user's
+        permissions."""
         if CLIENT not in self.request:
             person = caller(self.request)
             own = self.backend.client
@@ -64,21 +65,21 @@ class Call:
         return self.request[CLIENT]
 
     async def need_administrator(self, what: str) -> None:
-        """For what this process does by itself. Raises PermissionDenied."""
+        """Require the admin role for an action that this process performs itself. Raises PermissionDenied."""
         user = (await self.client.info()).user
         if user is not None and not any(grant.role == "admin" for grant in user.grants):
-            raise PermissionDenied(f"{user.name} may not {what}: that needs the role admin")
+            raise PermissionDenied(f"{user.name} is not allowed to {what}: the admin role is required")
 
     def part(self, name: str) -> str:
-        """A part of the path: `id` of `/services/{id}`."""
+        """Return a path parameter, such as `id` in `/services/{id}`."""
         return self.request.match_info[name]
 
     def text(self, name: str, default: str = "") -> str:
-        """A parameter of the query."""
+        """Return a query parameter."""
         return self.request.query.get(name, default)
 
     def texts(self, name: str) -> list[str]:
-        """A parameter that may be given several times."""
+        """Return all values of a repeatable query parameter."""
         return self.request.query.getall(name, [])
 
     def flag(self, name: str, default: bool = False) -> bool:
@@ -93,7 +94,7 @@ class Call:
             raise Invalid(f"{name} must be a whole number, not {text!r}") from None
 
     def size(self) -> tuple[int, int]:
-        """Rows and columns of the client's terminal."""
+        """Return the rows and columns of the client's terminal."""
         for name, what in (("h", "height"), ("w", "width")):
             text = self.text(name)
             if not text.removeprefix("-").isdecimal():
@@ -103,18 +104,18 @@ class Call:
         return self.number("h"), self.number("w")
 
     def moment(self, name: str) -> float:
-        """A time, as Unix seconds; 0 when it is not given."""
+        """Return a time parameter in Unix seconds, or 0 if it is not given."""
         return moment(self.text(name), self.backend.clock.now())
 
     async def current(self, cls: type[ObjectT]) -> ObjectT:
-        """The object of the path, as the client has read it: see `as_read`."""
+        """Fetch the object named in the path, and check its version with `as_read`."""
         return self.as_read(await self.client.get(cls, self.part("id")))
 
     def as_read(self, found: ObjectT) -> ObjectT:
-        """The object, if `version` names its present version. Raises Invalid, Conflict."""
+        """Return the object if the `version` parameter matches its current version. Raises Invalid or Conflict."""
         version = self.text("version")
         if not version.isdecimal():
-            raise Invalid(f"invalid version {version!r}: write the Version.Index that inspect shows")
+            raise Invalid(f"invalid version {version!r}: use the Version.Index that inspect shows")
         if int(version) != found.meta.version:
             raise Conflict(
                 f"update out of sequence: version {version} was read, {found.meta.version} is current"
@@ -122,12 +123,12 @@ class Call:
         return found
 
     def filters(self) -> Pairs:
-        """The parameter `filters`: `{"name": {"x": true}}`, or `{"name": ["x"]}` as older clients write it."""
+        """Parse the `filters` parameter: `{"name": {"x": true}}`, or `{"name": ["x"]}` from older clients."""
         text = self.text("filters")
         return read_filters(text) if text else ()
 
     async def body(self) -> Any:
-        """The JSON of the body; None where there is none."""
+        """Return the parsed JSON body, or None if the body is empty."""
         try:
             async with asyncio.timeout(BODY_TIMEOUT):
                 data = await self.request.read()
@@ -144,7 +145,8 @@ class Call:
             raise Invalid(f"invalid JSON: {error}") from None
 
     def registry_auth(self) -> str:
-        """The credentials in X-Registry-Auth as our own API takes them: base64 of JSON; "" for none."""
+        """Return the credentials in X-Registry-Auth as our API takes them (base64-encoded JSON), or "" if there are
+        none."""
         return (
             self.request.headers.get("X-Registry-Auth", "")
             if any(self._packed("X-Registry-Auth").values())
@@ -152,15 +154,15 @@ class Call:
         )
 
     def registry_auths(self) -> Mapping[str, str]:
-        """The credentials for several registries in X-Registry-Config, each as `registry_auth` has them."""
+        """Return the credentials in X-Registry-Config by registry, each in the form of `registry_auth`."""
         found = self._packed("X-Registry-Config").items()
         return {server: registries.header(login) for server, login in found}
 
     def _packed(self, header: str) -> Mapping[str, Any]:
-        """An object in a header, as base64 of JSON."""
+        """Decode a header that holds a base64-encoded JSON object."""
         text = self.request.headers.get(header, "")
         try:
-            # Docker's own clients leave out the padding, or not, and use the alphabet for URLs.
+            # Docker's clients use the URL-safe alphabet, with or without padding.
             found = json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)) or b"{}")
         except (binascii.Error, ValueError):
             raise Invalid(f"{header} must be base64url of JSON: see `docker login`") from None
@@ -173,13 +175,13 @@ class Call:
 
 @lru_cache(maxsize=64)
 def _speaking_for(own: Client, person: Peer) -> Client:
-    """The same one for all of a person's requests: what was answered to it is remembered by it."""
+    """Return the same client for all of a user's requests, so that caches keyed by client stay valid."""
     return own.speaking_for(person)
 
 
 def caller(request: web.Request) -> Peer | None:
-    """Who has connected: by certificate from elsewhere, by the kernel's word on the local socket. None for nobody whose
-    name is known. Raises PermissionDenied for nodes, which have certificates of the same CA."""
+    """Identify the caller, by its certificate over TLS or by its peer credentials on the local socket. Returns None if
+    it cannot be identified. Raises PermissionDenied for a node, whose certificate comes from the same CA."""
     tls = request.get_extra_info("ssl_object")
     if tls is None:
         connection = request.get_extra_info("socket")
@@ -189,15 +191,17 @@ def caller(request: web.Request) -> Peer | None:
     certificate = tls.getpeercert(binary_form=True)
     who = identity(ssl.DER_cert_to_PEM_cert(certificate)) if certificate is not None else None
     if who is None or who.role not in PEOPLE:
-        raise PermissionDenied("show a client certificate of a context: `pyswarm context export` makes one")
+        raise PermissionDenied(
+            "a context's client certificate is required: create one with `pyswarm context export`"
+        )
     if who.role == "user":
         return Peer("user", who.node_id, who.cluster_id)
     return Peer("admin", by=who.node_id)
 
 
 def read_filters(text: str) -> Pairs:
-    """Key and value of each filter. Raises Invalid."""
-    wrong = Invalid(f'invalid filter {text!r}: write {{"name": ["value"]}}')
+    """Parse filters into (key, value) pairs. Raises Invalid."""
+    wrong = Invalid(f'invalid filter {text!r}: use {{"name": ["value"]}}')
     try:
         found = json.loads(text)
     except (ValueError, RecursionError):
@@ -207,7 +211,7 @@ def read_filters(text: str) -> Pairs:
     pairs: list[tuple[str, str]] = []
     for key, values in cast("dict[str, Any]", found).items():
         if isinstance(values, Mapping):
-            values = list(cast("Mapping[str, Any]", values))  # a set, whatever its keys map to
+            values = list(cast("Mapping[str, Any]", values))  # a set: the values are ignored
         if not isinstance(values, list):
             raise wrong
         pairs += [(key, str(value)) for value in cast("list[Any]", values)]
@@ -219,8 +223,8 @@ Handler = Callable[[Call], Awaitable[web.StreamResponse]]
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """A method and path of the Engine API, without its version. A part of the path that may hold slashes, as names of
-    images do, is written `{name:.+}`."""
+    """An Engine API method and path, without the version prefix. A path parameter that may contain slashes, such as an
+    image name, is written `{name:.+}`."""
 
     method: str
     path: str
@@ -228,24 +232,25 @@ class Route:
 
 
 def answer(body: object, status: int = 200) -> web.Response:
-    """Any JSON. Its type stands alone: docker's client takes `application/json; charset=utf-8` for plain text."""
+    """Return a JSON response. The content type has no charset, because the Docker client treats `application/json;
+    charset=utf-8` as plain text."""
     data = json.dumps(body, separators=(",", ":")).encode() + b"\n"
     return web.Response(body=data, status=status, content_type="application/json")
 
 
 def done(status: int = 200) -> web.Response:
-    """Nothing to say."""
+    """Return an empty response."""
     return web.Response(status=status)
 
 
 async def begun(call: Call, content_type: str) -> web.StreamResponse:
-    """An answer that goes on. Its head is sent: the client knows that it was accepted, however late the first bytes
-    come."""
+    """Start a streaming response. The headers are sent now, so the client knows that the request was accepted however
+    late the first data comes."""
     response = web.StreamResponse(headers={"Content-Type": content_type})
     await response.prepare(call.request)
     return response
 
 
 def refusal(status: int, text: str) -> web.Response:
-    """An error, as all clients read it."""
+    """Return an error response in the format that all clients understand."""
     return answer({"message": text}, status)

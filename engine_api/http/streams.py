@@ -1,9 +1,8 @@
-"""Raw streams to Docker's clients: a connection that is taken over from HTTP, joined to a process.
+"""Raw streams to Docker's clients: a connection hijacked from HTTP and attached to a process.
 
-A client that attaches asks for `Upgrade: tcp`; after the answer's headers both sides write as they like, and each may
-close its half. Without a terminal the two output streams share the connection in frames.
-Reference: https://docs.docker.com/reference/api/engine/version/v1.50/#tag/Container/operation/ContainerAttach
-"""
+A client that attaches sends `Upgrade: tcp`. After the response headers both sides write freely, and each may close its
+half. Without a terminal, the two output streams are multiplexed in frames. Reference:
+https://docs.docker.com/reference/api/engine/version/v1.50/#tag/Container/operation/ContainerAttach"""
 
 from __future__ import annotations
 
@@ -21,7 +20,7 @@ CHUNK = 32 * 1024
 
 
 class Taken(web.StreamResponse):
-    """What a handler answers that has talked over the connection itself."""
+    """The no-op response returned by a handler that has hijacked the connection."""
 
     async def prepare(self, request: BaseRequest) -> AbstractStreamWriter | None:
         return None
@@ -31,7 +30,7 @@ class Taken(web.StreamResponse):
 
 
 class _Raw(asyncio.StreamReaderProtocol):
-    """The connection's protocol from now on; the HTTP server hears of its end."""
+    """The protocol of a hijacked connection. It notifies the HTTP server when the connection closes."""
 
     def __init__(self, reader: asyncio.StreamReader, former: asyncio.BaseProtocol) -> None:
         super().__init__(reader)
@@ -43,7 +42,7 @@ class _Raw(asyncio.StreamReaderProtocol):
 
 
 def take_over(request: web.Request) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """The connection that a request came on, without HTTP from now on; nothing has been answered."""
+    """Hijack the request's connection from HTTP. Nothing has been sent on it yet."""
     transport = request.transport
     assert isinstance(transport, asyncio.Transport), "a request that is being answered has a connection"
     reader = asyncio.StreamReader()
@@ -54,13 +53,13 @@ def take_over(request: web.Request) -> tuple[asyncio.StreamReader, asyncio.Strea
 
 
 class Connection:
-    """A connection without HTTP. The handler that took it ends with `close()`."""
+    """A hijacked connection. The handler must finish by returning `close()`."""
 
     def __init__(
         self, request: web.Request, *, terminal: bool, wanted: Collection[str] = ("stdout", "stderr")
     ) -> None:
-        """Answers the request, so that whatever can be refused has to be before. With a `terminal` the output comes as
-        it is, else in frames, and of the streams that are `wanted` alone."""
+        """Send the response headers, so any validation must happen first. With a `terminal` the output is raw;
+        otherwise it is framed. Only the `wanted` streams are sent."""
         self._terminal = terminal
         self._wanted = wanted
         self._reader, self._writer = take_over(request)
@@ -76,17 +75,17 @@ class Connection:
             await self._writer.drain()
 
     async def read(self) -> bytes:
-        """What the client sent; b"" when it has closed its half."""
+        """Read from the client. Returns b"" once it has closed its half."""
         return await self._reader.read(CHUNK)
 
     def close(self) -> Taken:
-        """The handler's answer."""
+        """Close the connection and return the response for the handler to return."""
         self._writer.close()
         return Taken()
 
 
 class Socket:
-    """A client at a WebSocket."""
+    """A client attached over a WebSocket."""
 
     def __init__(self, socket: web.WebSocketResponse) -> None:
         self._socket = socket

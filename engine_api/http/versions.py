@@ -1,4 +1,4 @@
-"""The versions of the Engine API that are spoken. A client agrees on one with GET or HEAD /_ping."""
+"""The supported Engine API versions. A client negotiates one with GET or HEAD /_ping."""
 
 from __future__ import annotations
 
@@ -10,18 +10,19 @@ OLDEST: Version = (1, 24)
 
 
 def text(version: Version) -> str:
-    """`1.51`"""
+    """Format a version, such as `1.51`."""
     return f"{version[0]}.{version[1]}"
 
 
 def asked(path: str) -> Version:
-    """The version at the beginning of a path, the newest where there is none."""
+    """Return the version in a path's prefix, or the newest if it has none."""
     found = re.match(r"/v(\d{1,9})\.(\d{1,9})/", path)
     return (int(found[1]), int(found[2])) if found is not None else NEWEST
 
 
 def refused(path: str) -> str:
-    """Why the version at the beginning of a path is not answered, in docker's words; "" if it is, or there is none."""
+    """Return Docker's error for an unsupported version in a path's prefix, or "" if the version is supported or
+    absent."""
     version = asked(path)
     if version > NEWEST:
         return f"client version {text(version)} is too new. Maximum supported API version is {text(NEWEST)}"

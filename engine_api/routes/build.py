@@ -1,4 +1,4 @@
-"""POST /build: the classic builder's parameters, a context as tar, and lines as docker prints them."""
+"""POST /build: the classic builder, which takes the context as a tar archive and streams Docker's progress lines."""
 
 from __future__ import annotations
 
@@ -37,9 +37,9 @@ _WORDS = (
         r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",
     ),
 )
-"""buildah's, which name the agent's own directories, and docker's."""
+"""Pairs of buildah's errors, which reveal the agent's directories, and Docker's equivalents."""
 _PLAIN = "\x1b[0m"
-"""Ends a colour."""
+"""ANSI sequence that resets the color."""
 _LIMITS = (
     ("cgroupparent", "cgroup-parent"),
     ("cpuperiod", "cpu-period"),
@@ -55,10 +55,10 @@ _LIMITS = (
 async def build(call: Call) -> web.StreamResponse:
     if call.text("version") == "2":
         raise Invalid(
-            "BuildKit builds by /grpc, not here: update docker's buildx plugin, or set DOCKER_BUILDKIT=0"
+            "BuildKit builds must use /grpc: update Docker's buildx plugin, or set DOCKER_BUILDKIT=0"
         )
     if call.flag("squash"):
-        raise Invalid("squash is not supported: use a stage of its own, and COPY")
+        raise Invalid("squash is not supported: use a separate build stage and COPY")
     asked = await _with_cache(call, arguments(call))
     data = body(call) if asked.context == "-" else None
 
@@ -89,7 +89,8 @@ async def build(call: Call) -> web.StreamResponse:
 
 
 async def _with_cache(call: Call, asked: BuildImage) -> BuildImage:
-    """docker takes steps from the images that are named alone: where none of them is here, every step is run."""
+    """Disable the cache if none of the `cache_from` images is present, since Docker would take cached steps only from
+    them."""
     if not asked.cache_from or any("=" in name for name in asked.cache_from):
         return asked
     for name in asked.cache_from:
@@ -100,7 +101,7 @@ async def _with_cache(call: Call, asked: BuildImage) -> BuildImage:
 
 
 def failed(text: str) -> str:
-    """What broke a build off, as docker says it; pure."""
+    """Reword a build error as Docker reports it."""
     found = _FAILED.search(text)
     if found is None:
         reworded = (match.expand(theirs) for ours, theirs in _WORDS if (match := re.search(ours, text)))
@@ -110,7 +111,8 @@ def failed(text: str) -> str:
 
 
 def printed(text: str) -> Line | None:
-    """buildah's line as docker's builder writes it; None for what it says at the end, by names of its own."""
+    """Convert a line of buildah's output to Docker's format. Returns None for its closing lines, which use internal
+    names."""
     if _LAST.match(text):
         return None
     if text.startswith(RED):
@@ -120,7 +122,7 @@ def printed(text: str) -> Line | None:
 
 
 def arguments(call: Call) -> BuildImage:
-    """What the query asks for. Raises Invalid."""
+    """Parse the query into a build request. Raises Invalid."""
     limits = {ours: call.text(name) for name, ours in _LIMITS if call.text(name) not in ("", "0")}
     return BuildImage(
         context=call.text("remote") or "-",
@@ -144,20 +146,22 @@ def arguments(call: Call) -> BuildImage:
 
 
 def _build_args(call: Call) -> dict[str, str]:
-    """Without those that have no value at the client: the Dockerfile's default stays."""
+    """Parse the build arguments, dropping those without a value so that the Dockerfile's default applies."""
     given = as_object(_json(call, "buildargs"), "buildargs")
     return as_labels({name: value for name, value in given.items() if value is not None}, "buildargs")
 
 
 def _platforms(text: str) -> tuple[str, ...]:
-    """Raises Invalid for several: a node keeps an image for one."""
+    """Parse the platform. Raises Invalid for several, since a node stores an image for one platform."""
     if "," in text:
-        raise Invalid(f"platform {text!r}: one build makes an image for one platform: build each by itself")
+        raise Invalid(
+            f"platform {text!r}: multi-platform builds are not supported: build each platform separately"
+        )
     return tuple(str(each) for each in platforms.read((text,)) if each.architecture)
 
 
 def _network(mode: str) -> str:
-    """Steps are on the node's own network, where no other is named."""
+    """Return the network for build steps. By default they use the node's own network."""
     return "" if mode in ("default", "bridge") else mode
 
 
@@ -167,7 +171,7 @@ def _ulimits(call: Call) -> tuple[str, ...]:
 
 
 def _json(call: Call, name: str) -> Any:
-    """A parameter that holds JSON."""
+    """Parse a JSON-valued query parameter."""
     text = call.text(name)
     try:
         return json.loads(text) if text else None
@@ -176,7 +180,7 @@ def _json(call: Call, name: str) -> Any:
 
 
 async def prune(call: Call) -> web.Response:
-    """The steps that builds left are images without a name."""
+    """Prune the build cache, which consists of the unnamed images that build steps leave behind."""
     pairs = (("until" if key == "unused-for" else key, value) for key, value in call.filters())
     meant = chosen(pairs, call.backend.clock.now())
     asked = PruneImages(
@@ -190,7 +194,8 @@ async def prune(call: Call) -> web.Response:
 
 
 async def cancel(call: Call) -> web.Response:
-    """Builds end with their connections; dockerd, too, answers so for one that it does not know."""
+    """Do nothing: a build is cancelled by closing its connection. dockerd gives the same response for an unknown
+    build."""
     del call
     return done()
 

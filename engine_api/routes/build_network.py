@@ -1,4 +1,5 @@
-"""Builds on a network of one's own (`docker build --network NAME`): the steps share that of a container there."""
+"""Builds on a user-defined network (`docker build --network NAME`): the steps share the network namespace of a
+container on it."""
 
 from __future__ import annotations
 
@@ -22,12 +23,13 @@ from pyswarm.remote import node_client
 _USUAL = ("", "default", "bridge", "host", "none")
 _EMPTY = "FROM scratch\nLABEL pyswarm.for=builds\n"
 _IDLE = ("/sbin/docker-init", "-P")
-"""The node's own init program, which is mounted there: it waits for ever."""
+"""Command of the idle container: the node's init binary, which is mounted into it and waits forever."""
 
 
 @asynccontextmanager
 async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage]:
-    """The request as this manager's node takes it, for the time of the build. Raises NotFound for what is not there."""
+    """Yield the build request with its network resolved for this manager's node, valid during the build. Raises
+    NotFound for an unknown network or container."""
     if asked.network in _USUAL:
         yield asked
         return
@@ -36,7 +38,7 @@ async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage
     if kind == "container":
         task = live(await find(client, ref))
         if task.node_id != here:
-            raise Invalid(f"container {ref} is on another node than the build")
+            raise Invalid(f"container {ref} is not on the node that runs the build")
         yield replace(asked, network=f"container:{task.id}")
         return
     network = await client.get(Network, asked.network)
@@ -46,7 +48,7 @@ async def joined(client: Client, asked: BuildImage) -> AsyncGenerator[BuildImage
 
 @asynccontextmanager
 async def _container(client: Client, network: str, node: str) -> AsyncGenerator[str]:
-    """The task of a container that does nothing but be on the network."""
+    """Run an idle container on the network, and yield its task id."""
     empty = BuildImage(context="-", dockerfile_inline=_EMPTY)
     image = f"sha256:{(await node_client.ask(client, empty, data=_nothing()))['id']}"
     host = {"NetworkMode": network, "Init": True}
@@ -57,10 +59,10 @@ async def _container(client: Client, network: str, node: str) -> AsyncGenerator[
         yield (await started(client, service, None)).id
     finally:
         await discard(client, await refreshed(client, service), service, volumes=False)
-        with suppress(PyswarmError):  # another build has it
+        with suppress(PyswarmError):  # another build is using it
             await node_client.ask(client, RemoveImages(references=(image,)))
 
 
 async def _nothing() -> AsyncIterator[bytes]:
-    """An archive without files."""
+    """Yield an empty tar archive."""
     yield bytes(10240)

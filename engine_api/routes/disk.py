@@ -1,4 +1,4 @@
-"""What images, containers and volumes take on this manager's disk."""
+"""Disk usage of images, containers and volumes on this manager's node."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ KINDS = {"image": "Images", "container": "Containers", "volume": "Volumes", "bui
 
 
 async def df(call: Call) -> web.Response:
-    """All of it, or what `type` names."""
+    """Report disk usage for all object types, or for those in `type`."""
     wanted = call.texts("type") or list(KINDS)
     unknown = sorted(set(wanted) - set(KINDS))
     if unknown:

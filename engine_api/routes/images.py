@@ -1,4 +1,4 @@
-"""Images of this manager's node: list, inspect, tag, remove, save, load."""
+"""Images on this manager's node: list, inspect, tag, remove, save and load."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def _summary(found: Image) -> Image:
 
 
 async def _name(call: Call) -> str:
-    """The image that the path names. Its id may be shorter here than where a service names it."""
+    """Resolve the image named in the path. Shorter id prefixes are accepted here than in a service spec."""
     name = call.part("name")
     if (short := re.fullmatch(r"(?:sha256:)?([0-9a-f]{1,11})", name)) and not await tags_here(call, short[1]):
         here = await node_client.ask(call.client, ListImages(all=True, users=False))
@@ -73,7 +73,8 @@ async def _name(call: Call) -> str:
 
 
 async def _inspected(call: Call, name: str) -> Image:
-    """Raises NotFound, also for another platform than the image's: a node keeps one of each."""
+    """Inspect an image. Raises NotFound, also if another platform was requested, since a node stores one platform per
+    image."""
     try:
         found = await node_client.ask(call.client, InspectImage(name=name))
     except NotFound:
@@ -122,7 +123,7 @@ async def remove(call: Call) -> web.Response:
 
 
 async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Container]:
-    """This node's containers that have the image, those that run first."""
+    """Return this node's containers that use the image, running ones first."""
     found = containers(await call.client.services(), tasks)
     here = [each for each in found if each.node == call.backend.config.node_id]
     users = [each for each in here if (await image_of(call.client, each)).get("Id") == image["Id"]]
@@ -130,7 +131,8 @@ async def _users(call: Call, image: Image, tasks: Sequence[Task]) -> Sequence[Co
 
 
 def _conflict(name: str, image: Image, users: Sequence[Container]) -> str:
-    """Why an image stays, in the words that docker's clients look for; "" where it is not known."""
+    """Return why an image cannot be removed, in the wording that Docker's clients match on, or "" if the reason is
+    unknown."""
     id = image["Id"].removeprefix("sha256:")
     if not users:
         several = len(image.get("RepoTags") or ()) > 1
@@ -149,15 +151,16 @@ def _conflict(name: str, image: Image, users: Sequence[Container]) -> str:
 
 
 async def _refuse_if_awaited(call: Call, name: str, image: Image) -> None:
-    """Raise Conflict for the image of a container that was never started: its node knows nothing of that one yet."""
+    """Raise Conflict if the image belongs to a container that was never started, which its node does not know about
+    yet."""
     for each in await _users(call, image, ()):
-        assert each.service is not None, "without tasks, containers are those made by hand"
+        assert each.service is not None, "without tasks, only standalone containers are found"
         if each.service.spec.stopped and (await refreshed(call.client, each.service)).task is None:
             raise Conflict(_conflict(name, image, (each,)))
 
 
 async def prune(call: Call) -> web.Response:
-    """Remove what no task uses; with `dangling=false` named images too, but for those that services name."""
+    """Remove unused dangling images. With `dangling=false`, also remove tagged images that no service refers to."""
     pairs = call.filters()
     everything = not all(flag(value) for key, value in pairs if key == "dangling")
     meant = chosen([pair for pair in pairs if pair[0] != "dangling"], call.backend.clock.now())
@@ -185,7 +188,7 @@ async def prune(call: Call) -> web.Response:
 
 async def _archive(call: Call, names: Sequence[str]) -> web.StreamResponse:
     if not names:
-        raise Invalid("name at least one image")
+        raise Invalid("specify at least one image")
     names = [tag for name in names for tag in await tags_here(call, name) or [name]]
     saved = [(await _inspected(call, name))["Id"] for name in names]
     response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
@@ -220,7 +223,7 @@ async def load(call: Call) -> web.StreamResponse:
         begun=True,
     )
     for name in names:
-        with suppress(NotFound):  # removed since
+        with suppress(NotFound):  # removed in the meantime
             to_image(call, "load", (await _inspected(call, name))["Id"])
     return response
 

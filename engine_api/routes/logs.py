@@ -1,4 +1,4 @@
-"""Logs of services and tasks, in the frames and with the context that docker's client takes apart."""
+"""Logs of services and tasks, with the framing and details that the Docker client parses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ INCOMPLETE = "warning: incomplete log stream. some logs could not be retrieved f
 
 
 def request(call: Call, *, services: tuple[str, ...] = (), tasks: tuple[str, ...] = ()) -> LogsRequest:
-    """What the query asks for. Raises Invalid."""
+    """Parse the query into a logs request. Raises Invalid."""
     stdout, stderr = call.flag("stdout"), call.flag("stderr")
     if not (stdout or stderr):
         raise Invalid("Bad parameters: you must choose at least one stream")
@@ -30,7 +30,7 @@ def request(call: Call, *, services: tuple[str, ...] = (), tasks: tuple[str, ...
         services=services,
         tasks=tasks,
         follow=call.flag("follow"),
-        tail=int(tail) if tail.isdecimal() else -1,  # whatever else is said means all, as with docker
+        tail=int(tail) if tail.isdecimal() else -1,  # as in Docker, any other value means all
         since=call.moment("since"),
         until=call.moment("until"),
         stdout=stdout,
@@ -39,16 +39,15 @@ def request(call: Call, *, services: tuple[str, ...] = (), tasks: tuple[str, ...
 
 
 HELD = 64 * 1024
-"""Bytes of a log that wait for its end."""
+"""Bytes of a log that are buffered before the response starts."""
 
 
 async def stream(
     call: Call, wanted: LogsRequest, *, tty: bool, runs: bool = False, details: str = ""
 ) -> web.StreamResponse:
-    """The logs as they come; a short one that is not followed comes with the answer's head, as from dockerd: there are
-    clients that do not wait for more. What could not be read is told at the end, as clients stop there. With
-    `runs` its tasks are those of one container, so that a line ends with the task that began it, and `details`
-    are that one's."""
+    """Stream logs. A short log without `follow` is sent together with the headers, as dockerd does, because some
+    clients do not wait for more. Read errors are reported at the end, since clients stop at an error. With `runs`, the
+    tasks are runs of one container: a line never continues across tasks, and `details` are that container's."""
     kind = media_type(call.request.path, terminal=tty)
     response = await begun(call, kind) if wanted.follow else None
     warnings: list[str] = []
@@ -73,7 +72,7 @@ async def stream(
 async def _shown(
     call: Call, wanted: LogsRequest, warnings: list[str], *, tty: bool, runs: bool, own: str
 ) -> AsyncIterator[bytes]:
-    """What the client is sent, a line or many at a time."""
+    """Yield the data to send to the client, one or many lines at a time."""
     timestamps, details = call.flag("timestamps"), call.flag("details")
     if not (timestamps or details or wanted.follow):
         lines, task = Lines(tty), ""
@@ -101,7 +100,7 @@ async def _shown(
 
 
 class Lines:
-    """Puts whole lines into frames, without looking at their times; see `pyswarm.client.whole_lines`."""
+    """Assembles whole lines and frames them, ignoring timestamps. See `pyswarm.client.whole_lines`."""
 
     def __init__(self, tty: bool) -> None:
         self._tty = tty
@@ -110,7 +109,7 @@ class Lines:
     def of(self, message: LogMessage) -> bytes:
         if not message.lines:
             return self._piece(message.task_id, message.stream, message.data)
-        # Of a long log millions of lines come by here: as little as can be is done for each.
+        # A long log passes millions of lines through here, so the work per line is kept minimal.
         parts: list[bytes] = []
         add, begun, tty = parts.append, self._begun, self._tty
         for line in message.lines.split(b"\n"):
@@ -129,7 +128,7 @@ class Lines:
         return b"".join(parts)
 
     def _piece(self, task_id: str, stream: str, data: bytes) -> bytes:
-        """The line that it ends; nothing when that goes on."""
+        """Return the line that this fragment completes, or nothing if the line continues."""
         data = self._begun.pop((task_id, stream), b"") + data
         if data[-1:] == b"\n" or len(data) > LONGEST_LINE:
             return data if self._tty else framed(stream, data)
@@ -137,26 +136,26 @@ class Lines:
         return b""
 
     def rest(self) -> bytes:
-        """What was begun and never ended."""
+        """Return the lines that were never completed."""
         return b"".join(
             data if self._tty else framed(stream, data) for (_, stream), data in self._begun.items()
         )
 
 
 def line(message: LogMessage, *, timestamps: bool, details: str | None) -> bytes:
-    """A line with its time and its details before it, where they are asked for."""
+    """Return a line, prefixed with its timestamp and details if they were requested."""
     head = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
     return (head if details is None else f"{head}{details} ").encode() + message.data
 
 
 def context(message: LogMessage) -> str:
-    """The details of a line of a service."""
+    """Return the details of a service's log line: its node, service and task ids."""
     ids = {"node": message.node_id, "service": message.service_id, "task": message.task_id}
     return _details({f"com.docker.swarm.{kind}.id": id for kind, id in ids.items()})
 
 
 def details_of(spec: TaskSpec) -> str:
-    """The labels and variables of a container that the options of its log driver name."""
+    """Return the container labels and variables that its log driver options select."""
     options = spec.log_driver.options if spec.log_driver is not None else {}
     variables = {name: value for name, _, value in (each.partition("=") for each in spec.container.env)}
     known = {"labels": spec.container.labels, "env": variables}

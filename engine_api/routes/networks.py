@@ -1,4 +1,4 @@
-"""Networks: the cluster's, and `host` and `none`, which every node has by itself."""
+"""Network routes, for the cluster's networks and for `host` and `none`, which every node has."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ OWN = {
     name: Network(id=name, spec=NetworkSpec(name=name, driver=Driver(name=driver), scope="local"))
     for name, driver in (("host", "host"), ("none", "null"))
 }
-"""Clients look them up before they name them in a service."""
+"""Clients look these up before using them in a service."""
 PREDEFINED = (*OWN, DEFAULT_NETWORK)
 
 
@@ -41,8 +41,8 @@ async def ls(call: Call) -> web.Response:
 
 
 def _seen(network: Network, scope: str = "local") -> Network:
-    """As Docker's clients know it: the default network reaches over the cluster, and is to them what containers are on
-    when they name none."""
+    """Return the network as Docker's clients expect it. The default network spans the cluster, but is presented as the
+    default bridge."""
     if network.spec.name != DEFAULT_NETWORK:
         return network
     driver = Driver(name="bridge", options={"com.docker.network.bridge.default_bridge": "true"})
@@ -54,7 +54,7 @@ def _seen(network: Network, scope: str = "local") -> Network:
 
 
 def _fits(own: Network, filters: Pairs) -> bool:
-    """Whether one that has no labels passes."""
+    """Return whether a network without labels passes the filters."""
     facts = {"driver": own.spec.driver.name, "scope": own.spec.scope, "type": "builtin"}
     return met(
         by_key(filters),
@@ -65,11 +65,12 @@ def _fits(own: Network, filters: Pairs) -> bool:
 async def inspect(call: Call) -> web.Response:
     name, scope = call.part("id"), call.text("scope")
     if name in OWN:
-        # In the swarm's scope they are what services are put on.
+        # With the swarm scope, these are the networks that services attach to.
         found = replace(OWN[name], spec=replace(OWN[name].spec, scope=scope or "local"))
     else:
         found = _seen(await call.client.get(Network, name), "swarm" if scope == "swarm" else "local")
-    if scope not in ("", "swarm", found.spec.scope):  # all are the cluster's: services can use them
+    # Services can use any network, so all count as swarm-scoped
+    if scope not in ("", "swarm", found.spec.scope):
         raise NotFound(f"network {name} not found in the scope {scope}: it is in {found.spec.scope}")
     services, tasks = await call.client.services(), await call.client.tasks([("desired-state", "running")])
     on_it = None
@@ -81,7 +82,7 @@ async def inspect(call: Call) -> web.Response:
 
 
 def _members(network: Network, everything: Iterable[Container]) -> dict[str, Any]:
-    """The containers that run on the network, whatever their node, by id."""
+    """Return the containers running on the network, on any node, by id."""
     members: dict[str, Any] = {}
     for each in everything:
         place = endpoints(each, {network.id: network}).get(network.spec.name)
@@ -136,12 +137,12 @@ async def remove(call: Call) -> web.Response:
 
 
 async def prune(call: Call) -> web.Response:
-    """Remove those that no service and no task is on."""
+    """Remove the networks that no service or task uses."""
     meant = chosen(call.filters(), call.backend.clock.now())
     removed: list[str] = []
     for found in await call.client.networks([("dangling", "true"), ("type", "custom")]):
         if meant.takes(found.spec.labels, found.meta.created_at):
-            with suppress(Conflict, NotFound):  # taken, or gone, since the list was made
+            with suppress(Conflict, NotFound):  # used or removed since it was listed
                 await call.client.remove("network", found.id)
                 removed.append(found.spec.name)
     return answer({"NetworksDeleted": removed or None})

@@ -1,4 +1,4 @@
-"""Nodes."""
+"""Node routes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pull, push and log in: what registries are asked, with docker's lines about it."""
+"""Pull, push and login: registry operations, with Docker's progress lines."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ _BLOB = re.compile(r"Copying blob (?:sha256:)?([0-9a-f]{12})\S*\s*(.*)")
 _BYTES = re.compile(r"([\d.]+)\s?([KMGT]i?)?[bB] / ([\d.]+)\s?([KMGT]i?)?[bB]")
 _UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 _BAR = 50
-"""Characters of docker's bars."""
+"""Width of Docker's progress bars, in characters."""
 
 
 def tagged(name: str, tag: str = "") -> str:
-    """The name with its tag or digest, `latest` if neither is said."""
+    """Return the name with its tag or digest, defaulting to `latest`."""
     if tag and ("@" not in name or tag.startswith("sha256:")):
         name = re.sub(r"(:[\w.-]+)?(@.*)?\Z", "", name)
         return f"{name}@{tag}" if tag.startswith("sha256:") else f"{name}:{tag}"
@@ -57,7 +57,7 @@ def _is_tagged(name: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """What docker says of a layer, in its order."""
+    """Docker's status texts for a layer transfer, in order."""
 
     waiting: str
     moving: str
@@ -70,15 +70,15 @@ PUSH = Words("Preparing", "Pushing", "Layer already exists", "Pushed")
 
 
 class Layers:
-    """The layers of one image on their way."""
+    """Tracks the transfer of one image's layers."""
 
     def __init__(self, words: Words) -> None:
         self._words = words
         self._open: dict[str, None] = {}
-        """Those that were spoken of, and are not there yet."""
+        """The layers that have been announced but are not complete."""
 
     def line(self, text: str) -> Line | None:
-        """A line of buildah's as docker tells it; None for one that docker has not."""
+        """Convert a line of buildah's output to Docker's format. Returns None if Docker has no equivalent."""
         found = _BLOB.match(text)
         if found is None:
             return None
@@ -95,7 +95,7 @@ class Layers:
         return _layer(id, self._words.moving, current, total)
 
     def rest(self) -> list[Line]:
-        """All has arrived."""
+        """Mark all remaining layers as complete."""
         return [_layer(id, self._words.done) for id in self._open]
 
 
@@ -117,13 +117,13 @@ def _bytes(amount: str, unit: str | None) -> int:
 
 
 async def create(call: Call) -> web.StreamResponse:
-    """Pull a tag; without one, all that the registry has."""
+    """Pull a tag or, without one, all tags of the repository."""
     name, tag, auth = call.text("fromImage"), call.text("tag"), call.registry_auth()
     platform = next((str(each) for each in platforms.read(call.texts("platform")) if each.architecture), "")
     if source := call.text("fromSrc"):
-        return await _taken(call, source, platform)
+        return await _import(call, source, platform)
     if not name:
-        raise Invalid("name an image to pull (fromImage), or an archive to import (fromSrc)")
+        raise Invalid("specify an image to pull (fromImage) or an archive to import (fromSrc)")
     if tag or _is_tagged(name):
         return await _streamed(call, _pulled(call, tagged(name, tag), auth, platform))
 
@@ -136,8 +136,8 @@ async def create(call: Call) -> web.StreamResponse:
     return await _streamed(call, everything())
 
 
-async def _taken(call: Call, source: str, platform: str) -> web.StreamResponse:
-    """Import a root file system: from a URL, or from the body (`-`)."""
+async def _import(call: Call, source: str, platform: str) -> web.StreamResponse:
+    """Import a root file system from a URL, or from the request body (`-`)."""
     asked = ImportImage(
         source=source,
         name=tagged(call.text("repo"), call.text("tag")) if call.text("repo") else "",
@@ -188,8 +188,8 @@ async def _pulled(call: Call, reference: str, auth: str, platform: str) -> Async
 
 
 def _not_pulled(reference: str, error: PyswarmError, *, anonymous: bool) -> PyswarmError:
-    """With the words by which docker's clients know that there is no such image. Registries tell strangers no more of a
-    repository that is not there than of a private one."""
+    """Reword a pull error to the text by which Docker's clients recognize a missing image. To anonymous users,
+    registries report a missing repository like a private one."""
     if isinstance(error, PermissionDenied) and anonymous:
         name = familiar(parse(reference).repository)
         return NotFound(
@@ -204,7 +204,7 @@ def _not_pulled(reference: str, error: PyswarmError, *, anonymous: bool) -> Pysw
 
 
 async def tags_here(call: Call, name: str) -> list[str]:
-    """What a name means that may be a whole repository's."""
+    """Return the name itself if it has a tag, and otherwise all local tags of that repository."""
     if _is_tagged(name):
         return [name]
     here = await node_client.ask(call.client, ListImages(users=False))
@@ -212,7 +212,7 @@ async def tags_here(call: Call, name: str) -> list[str]:
 
 
 async def push(call: Call) -> web.StreamResponse:
-    """Push a tag; without one, all that are here."""
+    """Push a tag or, without one, all local tags of the repository."""
     name, auth = call.part("name"), call.registry_auth()
     chosen = [tagged(name, call.text("tag"))] if call.text("tag") else await tags_here(call, name)
     repository = parse(name).repository
@@ -256,14 +256,15 @@ async def _streamed(call: Call, found: AsyncGenerator[Line]) -> web.StreamRespon
 
 
 async def inspect(call: Call) -> web.Response:
-    """What a registry, or the cluster's own images, know of a name: docker's client pins services by it."""
-    # Clients write short names out, and an image that was built in the cluster has one.
+    """Describe an image from its registry or from the cluster's own images. The Docker client uses this to pin a
+    service's image."""
+    # Clients expand short names, but an image built in the cluster is stored under its short name.
     asked = DescribeImage(reference=familiar(call.part("name")), auth=call.registry_auth())
     return answer(await node_client.ask(call.client, asked))
 
 
 async def search(call: Call) -> web.Response:
-    """Repositories of Docker Hub, or of the registry that the term begins with."""
+    """Search Docker Hub, or the registry that the search term starts with."""
     limit = call.number("limit") or 25
     if not 1 <= limit <= 100:
         raise Invalid(f"limit {limit} is outside the range of [1, 100]")
@@ -274,7 +275,7 @@ async def search(call: Call) -> web.Response:
 
 
 def _searched(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]:
-    """One of docker's filters. Raises Invalid."""
+    """Return the predicate for one of Docker's search filters. Raises Invalid."""
     if name == "stars" and value.isdecimal():
         return lambda found: int(found.get("star_count") or 0) >= int(value)
     if name in ("is-official", "is-automated") and value in ("true", "1", "false", "0"):
@@ -283,7 +284,7 @@ def _searched(name: str, value: str) -> Callable[[Mapping[str, Any]], bool]:
 
 
 async def login(call: Call) -> web.Response:
-    """Whether a registry knows the user: clients keep the password themselves."""
+    """Check credentials against a registry. Clients store the password themselves."""
     user = structs.login(await call.body())
     asked = CheckLogin(
         server=domain(key(user.server)),

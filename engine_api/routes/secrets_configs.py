@@ -1,4 +1,4 @@
-"""Secrets and configs: small files that the cluster keeps."""
+"""Routes for secrets and configs, which are small files stored in the cluster."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ T = TypeVar("T", Secret, Config)
 
 @dataclass(frozen=True, slots=True)
 class Payload(Generic[T]):
-    """What the two nouns differ in, and the handlers that they share."""
+    """The handlers that secrets and configs share, parameterized by their differences."""
 
     kind: Literal["secret", "config"]
     cls: type[T]
@@ -40,7 +40,7 @@ class Payload(Generic[T]):
         return answer(self.show(await call.client.get(self.cls, call.part("id"))))
 
     async def update(self, call: Call) -> web.Response:
-        """Labels alone can change."""
+        """Update a secret or config. Only its labels can change."""
         await call.client.update(await call.current(self.cls), self.read(await call.body()))
         return done()
 

@@ -1,4 +1,4 @@
-"""Services."""
+"""Service routes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from pyswarm.status.replica_counts import ServiceCounts
 
 
 async def ls(call: Call) -> web.Response:
-    """Without those that are containers to docker's users."""
+    """List services, omitting those that represent standalone containers."""
     (listed, counts), usual = await both(_listed(call), _usual(call))
     return answer_of(
         _TOLD.of(each.id, each, usual, counts.get(each.id)) for each in listed if not each.spec.standalone
@@ -31,7 +31,7 @@ async def ls(call: Call) -> web.Response:
 
 
 async def _listed(call: Call) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
-    """Tasks are counted only for a client that asks for it."""
+    """Return the services, with task counts only if the client requested them."""
     if call.flag("status"):
         return await call.client.counted(call.filters())
     return await call.client.services(call.filters()), {}
@@ -62,13 +62,13 @@ async def inspect(call: Call) -> web.Response:
 
 
 async def _usual(call: Call) -> tuple[NetworkAttachmentSpec, ...]:
-    """What the managers give a service that names no network."""
+    """Return the default network attachment, which the managers give a service that specifies none."""
     found = await call.client.networks([("name", DEFAULT_NETWORK)])
     return tuple(NetworkAttachmentSpec(target=each.id) for each in found if each.spec.name == DEFAULT_NETWORK)
 
 
 def _seen(service: Service, usual: tuple[NetworkAttachmentSpec, ...]) -> Service:
-    """Without the network that nobody has asked for: clients compare a spec with what they want."""
+    """Hide the default network attachment, because clients compare the spec with what they requested."""
     if service.spec.task.networks != usual:
         return service
     return replace(service, spec=replace(service.spec, task=replace(service.spec.task, networks=())))
@@ -83,7 +83,7 @@ async def create(call: Call) -> web.Response:
 
 
 async def update(call: Call) -> web.Response:
-    """Write a new spec, or go back to the previous one (`rollback=previous`)."""
+    """Write a new spec, or roll back to the previous one (`rollback=previous`)."""
     service = _no_container(await call.current(Service))
     rollback = as_choice(call.text("rollback"), "rollback", ("none", "previous"), "none")
     login = as_choice(call.text("registryAuthFrom"), "registryAuthFrom", ("spec", "previous-spec"), "spec")
@@ -100,7 +100,7 @@ async def update(call: Call) -> web.Response:
 
 
 def _with_auth(spec: ServiceSpec, auth: str) -> ServiceSpec:
-    """Without credentials of its own an update keeps those that the service has."""
+    """Set the spec's registry credentials. An update without credentials keeps the service's existing ones."""
     return replace(spec, task=replace(spec.task, registry_auth=auth))
 
 

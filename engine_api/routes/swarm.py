@@ -1,4 +1,4 @@
-"""The cluster as a whole: its settings, tokens and keys."""
+"""Swarm routes: the cluster's settings, tokens and keys."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ IN_A_SWARM = (
     "`pyswarm join` to start or join another one."
 )
 JOIN = (
-    "a node cannot join another machine's swarm over this API, which its own manager serves: run "
+    "a node cannot join another swarm through this API, because its own manager serves the API: run "
     "`pyswarm leave --force` and `pyswarm join --token TOKEN HOST:PORT` on the machine"
 )
 LEAVE = (
-    "a node cannot leave over this API, which its own manager serves: run `pyswarm leave` on the machine, or take it "
-    "out with `docker node rm`"
+    "a node cannot leave through this API, because its own manager serves the API: run `pyswarm leave` on "
+    "the machine, or remove the node with `docker node rm`"
 )
 
 
@@ -52,12 +52,12 @@ async def inspect(call: Call) -> web.Response:
 
 
 async def update(call: Call) -> web.Response:
-    """Write the settings; begin with a new root CA, new tokens or a new unlock key where they are asked for."""
+    """Update the settings, and rotate the root CA, the join tokens or the unlock key if requested."""
     cluster = call.as_read(await call.client.get(Cluster, ""))
     body = await call.body()
     spec = structs.cluster_spec(body, cluster.spec)
     root = structs.new_root(body, cluster.spec)
-    if root is not None:  # first, for it may be refused
+    if root is not None:  # first, because it may be refused
         await call.client.rotate_ca(cert=root.cert, key=root.key)
         cluster = await call.client.get(Cluster, "")
         spec = structs.cluster_spec(body, cluster.spec)
@@ -83,7 +83,7 @@ async def unlock(call: Call) -> web.Response:
 
 
 async def join(call: Call) -> web.Response:
-    """503 is docker's answer, too, to a node that is in a swarm. One that has left its own starts a new one."""
+    """Refuse to join: with 503, as Docker does, while in a swarm. A node that has left can only start a new swarm."""
     return refusal(501, JOIN) if await has_left(call) else refusal(503, IN_A_SWARM)
 
 
@@ -91,18 +91,18 @@ async def join(call: Call) -> web.Response:
 
 
 def needs_one(route: Route) -> bool:
-    """Whether a node without a swarm does not serve it."""
+    """Return whether the route is available only while the node is in a swarm."""
     return route.path.split("/")[1] in OF_A_SWARM and route.path not in WITHOUT_ONE
 
 
 async def has_left(call: Call) -> bool:
-    """Whether Docker's clients have left the swarm of this machine."""
+    """Return whether a Docker client has made this machine leave its swarm."""
     return call.backend.config.docker_swarm and (await call.client.get(Cluster, "")).spec.left
 
 
 async def leave(call: Call) -> web.Response:
-    """Where the node was made for it (`init --docker-swarm`): forget all that belongs to the swarm. Containers made by
-    hand stay, and so does the cluster beneath them."""
+    """On a node created with `init --docker-swarm`, delete everything that belongs to the swarm. Standalone containers
+    remain, as does the underlying cluster."""
     if not call.backend.config.docker_swarm:
         return refusal(501, LEAVE)
     if await has_left(call):
@@ -124,11 +124,11 @@ async def _forget_everything(client: Client) -> None:
             await client.remove("service", service.id)
     for service in services:
         await removal(client, service)
-    await _begin_as(client, NodeSpec(role="manager"))  # one that is drained would start no container
+    await _begin_as(client, NodeSpec(role="manager"))  # a drained node would start no containers
     for secret in await client.secrets():
         await client.remove("secret", secret.id)
     for config in await client.configs():
-        with suppress(Conflict):  # a container made by hand has it
+        with suppress(Conflict):  # a standalone container uses it
             await client.remove("config", config.id)
     for network in await client.networks([("driver", "overlay")]):
         with suppress(Conflict):
@@ -143,13 +143,13 @@ async def _begin_as(client: Client, spec: NodeSpec) -> None:
 
 
 async def _is_alone(call: Call) -> bool:
-    """Whether the swarm is one that Docker's clients may start anew."""
+    """Return whether Docker's clients may reinitialize this swarm."""
     return call.backend.config.docker_swarm and len(await call.client.nodes()) == 1
 
 
 async def init(call: Call) -> web.Response:
-    """Start a new swarm with the settings that are named; addresses and ports are those that the node has. One that
-    is forced to be new keeps all but its tokens: its only manager is all of its quorum already."""
+    """Start a new swarm with the given settings, keeping the node's addresses and ports. ForceNewCluster only rotates
+    the tokens, since the single manager already has quorum."""
     body = as_object(await call.body(), "body")
     if not await has_left(call) and not (body.get("ForceNewCluster") and await _is_alone(call)):
         return refusal(503, IN_A_SWARM)

@@ -1,4 +1,4 @@
-"""What clients ask first: /_ping, /version, /info."""
+"""The routes that clients call first: /_ping, /version and /info."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from pyswarm.validation.constraints import normal_architecture
 
 
 async def ping(call: Call) -> web.Response:
-    """Alive; the headers say which API is spoken (HEAD: those alone)."""
+    """Report that the server is alive. The headers carry the API version; HEAD returns only the headers."""
     swarm = "locked" if call.backend.locked else "inactive" if await has_left(call) else "active/manager"
     headers = {"Swarm": swarm, "Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache"}
     return web.Response(text="OK", headers={**headers, "Builder-Version": "1"})
@@ -73,12 +73,13 @@ async def info(call: Call) -> web.Response:
     runtime = call.backend.config.runtime
     shown |= {"Runtimes": {runtime: {"path": runtime}}, "DefaultRuntime": runtime}
     if shown["CgroupVersion"] != "2":
-        shown["CgroupVersion"] = "1"  # docker knows no hybrid, which has the controllers of version 1
+        shown["CgroupVersion"] = "1"  # Docker has no hybrid mode, which uses v1 controllers
     return answer({**shown, "SystemTime": rfc3339(call.backend.clock.now())})
 
 
 async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
-    """The managers count tasks: a container made by hand is one, however often it has run."""
+    """Return the container counts. The managers count tasks, but a standalone container counts once however often it
+    has run."""
     by_hand = [("service", each.id) for each in await call.client.services() if each.spec.standalone]
     runs = await call.client.tasks(by_hand) if by_hand else ()
     count = found.tasks - len(runs) + len(by_hand)
@@ -98,7 +99,7 @@ _NO_SWARM: Mapping[str, Any] = {
 
 
 async def _swarm(call: Call, shown: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Its managers, and who signs certificates."""
+    """Return the swarm's managers and its certificate issuer."""
     found = [
         {"NodeID": each.id, "Addr": each.manager_status.addr}
         for each in await call.client.nodes([("role", "manager")])
@@ -121,7 +122,7 @@ _DOCKERS: Mapping[str, Any] = {
         "Mirrors": [],
     },
     "Warnings": None,
-    # What says nothing here, and libraries read all the same.
+    # Meaningless here, but client libraries read them anyway.
     **dict.fromkeys(("Debug", "ExperimentalBuild"), False),
     **dict.fromkeys(("NFd", "NGoroutines", "NEventsListener"), 0),
     **dict.fromkeys(("OSVersion", "HttpProxy", "HttpsProxy", "NoProxy", "Isolation", "ProductLicense"), ""),
@@ -131,11 +132,11 @@ _DOCKERS: Mapping[str, Any] = {
     "CDISpecDirs": ["/etc/cdi", "/var/run/cdi"],
     **dict.fromkeys(("DriverStatus", "GenericResources")),
 }
-"""What clients look for, or warn people of where it is missing."""
+"""Fields that clients look for, or warn users about if they are missing."""
 
 
 def _plugins(node: Node) -> Mapping[str, list[str] | None]:
-    """The node's, by kind."""
+    """Return the node's plugins by kind."""
     pairs = [each.partition("/") for each in node.description.plugins]
     kinds = ("Volume", "Network", "Log")
     return {
@@ -145,13 +146,13 @@ def _plugins(node: Node) -> Mapping[str, list[str] | None]:
 
 
 async def plugins(call: Call) -> web.Response:
-    """None can be installed; what is built in is in /info."""
+    """List no plugins, since none can be installed. The built-in ones appear in /info."""
     del call
     return answer([])
 
 
 async def no_plugin(call: Call) -> web.Response:
-    """None is there but those built in."""
+    """Respond with 404, since only the built-in plugins exist."""
     return refusal(404, f'plugin "{call.part("name")}" not found')
 
 

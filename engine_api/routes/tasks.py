@@ -1,4 +1,4 @@
-"""Tasks."""
+"""Task routes."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ from pyswarm.objects import Service, Task
 from pyswarm.status.up_to_date import Known, Matcher
 
 UP_TO_DATE = "_up-to-date"
-"""Not in the reference: docker's client asks for tasks of the present spec alone while it waits for a service."""
+"""An undocumented filter: while waiting for a service, the Docker client requests only the tasks of the current
+spec."""
 
 
 async def ls(call: Call) -> web.StreamResponse:
-    """A long list is sent as its parts come from the managers: one of them is in memory at a time."""
+    """List tasks. A long list is streamed page by page, so only one page is in memory at a time."""
     filters = [pair for pair in call.filters() if pair[0] != UP_TO_DATE]
     page = await call.client.page("task", filters)
     shown = await _showing(call)
@@ -38,7 +39,7 @@ async def ls(call: Call) -> web.StreamResponse:
 
 
 async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
-    """What is told of tasks: nothing of containers made by hand, whose services are not shown either."""
+    """Return a function that renders tasks, omitting those of standalone containers, whose services are hidden too."""
     services = {service.id: service for service in await call.client.services()}
     networks = {network.id: network for network in await call.client.networks()}
     matchers: dict[str, Matcher] | None = None
@@ -47,15 +48,16 @@ async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
         matchers = {id: Matcher(known, service) for id, service in services.items()}
 
     def meant(task: Task) -> bool:
-        if _by_hand(task, services.get(task.service_id)):
+        if _is_standalone(task, services.get(task.service_id)):
             return False
         return matchers is None or (task.service_id in matchers and matchers[task.service_id].clean(task))
 
     return lambda tasks: (structs.task(each, networks) for each in tasks if meant(each))
 
 
-def _by_hand(task: Task, service: Service | None) -> bool:
-    """Of a container that was removed, the task alone tells it."""
+def _is_standalone(task: Task, service: Service | None) -> bool:
+    """Return whether the task belongs to a standalone container. If the container was removed, only the task's layer
+    shows this."""
     return bool(task.layer or (service is not None and service.spec.standalone))
 
 

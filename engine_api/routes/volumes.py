@@ -1,4 +1,4 @@
-"""Volumes: the cluster's records, and those that nodes have made for containers."""
+"""Volume routes, for the cluster's volume records and the volumes that nodes created for containers."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Row = Mapping[str, Any]
 
 
 async def _on_node(client: Client) -> dict[str, Row]:
-    """The volumes of this manager's node by name."""
+    """Return the volumes on this manager's node by name."""
     with suppress(PyswarmError):
         return {each["Name"]: _row(each) for each in await node_client.ask(client, ListVolumes())}
     return {}
@@ -46,7 +46,7 @@ async def _records(client: Client, pairs: tuple[tuple[str, str], ...] = ()) -> d
 
 
 async def ls(call: Call) -> web.Response:
-    """The cluster's own, and what this node has beside them."""
+    """List the cluster's volumes and this node's other volumes."""
     client, pairs = call.client, call.filters()
     found = await _records(client, pairs)
     known = {each.spec.name for each in await client.volumes()} if pairs else set(found)
@@ -77,7 +77,7 @@ async def inspect(call: Call) -> web.Response:
 
 
 async def _found(client: Client, name: str) -> Row:
-    """Raises NotFound."""
+    """Find a volume in the cluster's records or on this node. Raises NotFound."""
     found = (await _records(client, (("name", name),))).get(name) or (await _on_node(client)).get(name)
     if found is None:
         raise NotFound(f"get {name}: no such volume")
@@ -85,7 +85,7 @@ async def _found(client: Client, name: str) -> Row:
 
 
 async def create(call: Call) -> web.Response:
-    """What exists already with that name is the answer, as with docker."""
+    """Create a volume. As in Docker, an existing volume with that name is returned instead."""
     spec = structs.volume_spec(await call.body() or {})
     if spec.driver.name not in ("", "local"):
         name = spec.driver.name
@@ -100,13 +100,13 @@ async def create(call: Call) -> web.Response:
 
 
 async def update(call: Call) -> web.Response:
-    """Docker changes volumes of its cluster storage plugins alone."""
+    """Refuse the update. Docker can update only the volumes of cluster storage plugins."""
     await _found(call.client, call.part("name"))
     raise Invalid("volume update is only valid for cluster volumes, and those need a plugin for storage")
 
 
 async def remove(call: Call) -> web.Response:
-    """The record, and the data on every node."""
+    """Remove the volume's record, and its data on every node."""
     name = call.part("name")
     try:
         await _found(call.client, name)
@@ -120,7 +120,7 @@ async def remove(call: Call) -> web.Response:
     try:
         await call.client.remove("volume", name, force=call.flag("force"))
     except NotFound:
-        # The node's own: it does not know of containers that were never started.
+        # A node-local volume. The node does not know about containers that were never started.
         if waiting := [each for each in await _users(call.client, name) if each.service is not None]:
             raise _in_use(name, waiting) from None
     except Conflict as error:
@@ -136,13 +136,13 @@ def _in_use(name: str, users: Sequence[Container], otherwise: str = "") -> Confl
 
 
 async def _users(client: Client, name: str) -> list[Container]:
-    """The containers that have the volume."""
+    """Return the containers that mount the volume."""
     found = containers(await client.services(), await client.tasks())
     return [each for each in found if any(mount.source == name for mount in each.spec.container.mounts)]
 
 
 async def prune(call: Call) -> web.Response:
-    """Remove this node's volumes that nothing uses: those without a name, with the filter `all=true` others too."""
+    """Remove this node's unused anonymous volumes or, with the filter `all=true`, all its unused volumes."""
     pairs = call.filters()
     everything = any(key == "all" and value in ("true", "1") for key, value in pairs)
     meant = chosen([pair for pair in pairs if pair[0] != "all"], call.backend.clock.now(), until=False)

@@ -1,17 +1,16 @@
-"""Docker's Engine API as JSON: objects to what `inspect` prints, and request bodies to specs.
+"""Converts objects to the Engine API's JSON, as `inspect` prints it, and request bodies to specs.
 
-The one translation, for the command line's `inspect` and for the REST API. Names, nesting and units are the
-Engine API's (durations in nanoseconds, times as RFC 3339); an answer is a `Struct`, which dumps as a dict,
-leaves out what Go's `omitempty` leaves out, and still answers templates about those fields.
+This single translation serves both the command line's `inspect` and the REST API. Names, nesting and units are the
+Engine API's (durations in nanoseconds, times in RFC 3339). A response is a `Struct`, which serializes as a dict and
+omits what Go's `omitempty` omits, while templates can still refer to the omitted fields.
 
-What pyswarm has on top of the Engine API travels beside it under the names that `docker run`'s HostConfig or
-the Compose Specification use. A client that does not know these fields drops them when it reads, changes and
-writes a service; so `service_spec` takes the spec that is being updated and keeps what the body cannot say.
+pyswarm's extensions appear alongside the standard fields, under the names that `docker run`'s HostConfig or the Compose
+Specification use. A client that does not know these fields drops them when it reads, modifies and writes a service, so
+`service_spec` takes the spec being updated and preserves whatever the body does not express.
 
-Reference: https://docs.docker.com/reference/api/engine/version/v1.50/
-"""
+Reference: https://docs.docker.com/reference/api/engine/version/v1.50/"""
 
-# The imports are for type checkers; programs get the same names from `__getattr__`.
+# These imports are for type checkers; at run time `__getattr__` provides the same names.
 # ruff: noqa: F401
 # pyright: reportUnusedImport=false, reportUnsupportedDunderAll=false
 from __future__ import annotations
@@ -90,7 +89,7 @@ __all__ = [name for names in _MODULES.values() for name in names]
 
 
 def __getattr__(name: str) -> object:
-    """Each module is imported when the first of its names is asked for: a command uses one or two of them."""
+    """Import a module when one of its names is first used, since a command needs only one or two of them."""
     for module, names in _MODULES.items():
         if name in names:
             found = getattr(importlib.import_module(f"{__name__}.{module}"), _RENAMED.get(name, name))

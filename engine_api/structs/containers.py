@@ -1,4 +1,4 @@
-"""What runs in a container: its spec, mounts, health check and privileges."""
+"""JSON for a container's spec, mounts, health check and privileges."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ _TIMES = (
 )
 _ULIMIT = (("name", "Name"), ("hard", "Hard"), ("soft", "Soft"))
 
-# What the Engine API has no field for: (attribute of the dataclass, name in JSON).
+# Fields that the Engine API's ContainerSpec lacks: (dataclass attribute, JSON name).
 HOST_SETTINGS = (
     ("annotations", "Annotations"),
     ("cgroup_mode", "CgroupnsMode"),
@@ -108,7 +108,7 @@ HOST_SETTINGS = (
     ("uts_mode", "UTSMode"),
     ("volumes_from", "VolumesFrom"),
 )
-"""As in a container's HostConfig."""
+"""Named as in a container's HostConfig."""
 _CONTAINER_EXTRA = (
     *HOST_SETTINGS,
     ("pull_policy", "PullPolicy"),
@@ -172,7 +172,7 @@ def read_mount(value: object, where: str) -> Mount:
 
 
 def _tmpfs_options(value: object, where: str) -> tuple[str, ...]:
-    """Each is a list: a flag alone, or a name and its value."""
+    """Parse tmpfs options, each of which is a list holding a flag, or a name and its value."""
     return tuple("=".join(as_texts(each, where)) for each in as_list(value, where))
 
 
@@ -228,12 +228,13 @@ _SELINUX = {"disable": "Disable", "user": "User", "role": "Role", "type": "Type"
 
 
 def _privileges(spec: ContainerSpec) -> tuple[Struct | None, list[str]]:
-    """`security_opt` as the Engine API's Privileges, and those entries that it has no words for."""
+    """Convert `security_opt` to the Engine API's Privileges. Also returns the entries that Privileges cannot
+    express."""
     selinux: dict[str, Any] = {}
     seccomp = apparmor = None
     rest: list[str] = []
     for option in spec.security_opt:
-        key, value = (*re.split("[=:]", option, maxsplit=1), "")[:2]  # docker takes both marks
+        key, value = (*re.split("[=:]", option, maxsplit=1), "")[:2]  # Docker accepts both separators
         label, _, setting = value.partition(":")
         if key == "label" and label in _SELINUX:
             selinux[_SELINUX[label]] = setting or True
@@ -265,7 +266,7 @@ def _privileges(spec: ContainerSpec) -> tuple[Struct | None, list[str]]:
 
 
 def _read_privileges(value: object, where: str) -> tuple[bool, tuple[str, ...]]:
-    """(no_new_privileges, security_opt)."""
+    """Parse Privileges into (no_new_privileges, security_opt)."""
     body = as_object(value, where)
     refuse(body, where, {"CredentialSpec": "it is for Windows"})
     selinux = as_object(body.get("SELinuxContext"), f"{where}.SELinuxContext")
@@ -290,7 +291,7 @@ def _read_privileges(value: object, where: str) -> tuple[bool, tuple[str, ...]]:
 
 
 def container_spec(spec: ContainerSpec) -> Struct:
-    """A ContainerSpec of the Engine API."""
+    """Convert a container spec to the Engine API's ContainerSpec."""
     privileges, security = _privileges(spec)
     dns = written(spec, _DNS)
     grace = None if spec.stop_grace_period is None else nanos(spec.stop_grace_period)

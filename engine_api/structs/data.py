@@ -1,4 +1,4 @@
-"""What services are given: volumes, secrets, configs."""
+"""JSON for volumes, secrets and configs."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ from pyswarm.specs import (
 )
 
 _NAMED = (("name", "Name"), ("labels", "Labels"))
-"""What every spec begins with."""
+"""The fields that every spec starts with."""
 
 
 def volume(obj: Volume, mountpoint: str = "", copies: Sequence[Copy] = ()) -> Struct:
-    """A volume as the Engine API shows it; `mountpoint` is its directory on each node that has it."""
+    """Convert a volume to the Engine API's format. `mountpoint` is its directory on each node that has it."""
     status: dict[str, object] = {"Node": obj.node_id} if obj.node_id else {}
     if obj.started_from:
         status["StartedFromCopyOf"] = moment(obj.started_from)
@@ -77,9 +77,9 @@ def _copy(copy: Copy) -> Mapping[str, object]:
 
 
 def volume_spec(body: object) -> VolumeSpec:
-    """The spec in the body of `POST /volumes/create`. Raises Invalid."""
+    """Parse the body of `POST /volumes/create`. Raises Invalid."""
     spec = as_object(body, "body")
-    refuse(spec, "", {"ClusterVolumeSpec": "no node has a plugin for storage of the cluster"})
+    refuse(spec, "", {"ClusterVolumeSpec": "no node has a cluster storage plugin"})
     return VolumeSpec(
         **read(VolumeSpec, spec, _NAMED, ""),
         driver=Driver(
@@ -90,7 +90,7 @@ def volume_spec(body: object) -> VolumeSpec:
 
 
 def secret(obj: Secret) -> Struct:
-    """A secret without its payload."""
+    """Convert a secret to the Engine API's format, without its data."""
     spec = obj.spec
     shown = go_struct(
         "swarm.SecretSpec",
@@ -101,7 +101,7 @@ def secret(obj: Secret) -> Struct:
 
 
 def secret_spec(body: object) -> SecretSpec:
-    """The spec in the body of `POST /secrets/create`. Raises Invalid."""
+    """Parse the body of `POST /secrets/create`. Raises Invalid."""
     spec = as_object(body, "body")
     return SecretSpec(
         **read(SecretSpec, spec, _NAMED, ""),
@@ -112,7 +112,7 @@ def secret_spec(body: object) -> SecretSpec:
 
 
 def config(obj: Config) -> Struct:
-    """A config with its payload, base64."""
+    """Convert a config to the Engine API's format, with its data in base64."""
     spec = obj.spec
     shown = go_struct(
         "swarm.ConfigSpec",
@@ -123,7 +123,7 @@ def config(obj: Config) -> Struct:
 
 
 def config_spec(body: object) -> ConfigSpec:
-    """The spec in the body of `POST /configs/create`. Raises Invalid."""
+    """Parse the body of `POST /configs/create`. Raises Invalid."""
     spec = as_object(body, "body")
     return ConfigSpec(
         **read(ConfigSpec, spec, _NAMED, ""),

@@ -1,4 +1,4 @@
-"""Errors as the Engine API's status codes."""
+"""Maps errors to the Engine API's HTTP status codes."""
 
 from __future__ import annotations
 
@@ -26,5 +26,5 @@ HTTP_STATUS: Sequence[tuple[type[PyswarmError], int]] = (
 
 
 def http_status(error: PyswarmError) -> int:
-    """The Engine API's status code for an error."""
+    """Return the Engine API's HTTP status code for an error."""
     return next(code for cls, code in HTTP_STATUS if isinstance(error, cls))

@@ -1,9 +1,8 @@
-"""The Engine API's JSON, field by field: writing it as Go does, and reading it strictly.
+"""Field-level helpers that write the Engine API's JSON as Go does, and parse it strictly.
 
-Whatever is wrong in a document is raised as Invalid, which names the field. `go_struct` leaves out what Go's
-`omitempty` leaves out. A table of (attribute, name) describes fields for both directions: `written` makes JSON of them,
-`read` the arguments of the dataclass. `read_extras` reads fields of our own, which a client may not know.
-"""
+Any problem in a document is raised as Invalid, naming the field. `go_struct` omits what Go's `omitempty` omits. A table
+of (attribute, name) pairs describes fields in both directions: `written` produces their JSON, and `read` the arguments
+of the dataclass. `read_extras` parses pyswarm's own fields, which a client may not know."""
 
 from __future__ import annotations
 
@@ -31,17 +30,17 @@ T = TypeVar("T")
 
 
 def nanos(seconds: float) -> Duration:
-    """Seconds as the Engine API's integer nanoseconds."""
+    """Convert seconds to the Engine API's integer nanoseconds."""
     return Duration(round(seconds * 1_000_000_000))
 
 
 def seconds(value: object, where: str) -> float:
-    """The Engine API's nanoseconds as seconds. Raises Invalid."""
+    """Convert the Engine API's nanoseconds to seconds. Raises Invalid."""
     return as_int(value, where) / 1_000_000_000
 
 
 def moment(stamp: float) -> Time:
-    """RFC 3339 as Go writes it: no digits of a second that say nothing."""
+    """Format a time in RFC 3339 as Go does, without trailing zeros in the fraction."""
     text = rfc3339(stamp).removesuffix("Z")
     return Time((text.rstrip("0").rstrip(".") if "." in text else text) + "Z")
 
@@ -52,14 +51,14 @@ def go_struct(
     maybe: Mapping[str, Any] | None = None,
     last: Mapping[str, Any] | None = None,
 ) -> Struct:
-    """A struct with `always`, then those of `maybe` that are not empty, then `last`."""
+    """Build a struct from the fields in `always`, then the non-empty fields of `maybe`, then `last`."""
     kept = {name: value for name, value in (maybe or {}).items() if present(value)}
     zero = {name: value for name, value in (maybe or {}).items() if name not in kept}
     return Struct({**always, **kept, **(last or {})}, zero, go_type)
 
 
 def present(value: object) -> bool:
-    """Go's omitempty: false, zero, nil and empty are left out; a struct never is."""
+    """Return whether Go's omitempty keeps the value. It omits false, zero, nil and empty values, but never a struct."""
     return isinstance(value, Struct) or (value is not None and value != 0 and value not in ("", [], {}))
 
 
@@ -99,12 +98,12 @@ def written(value: object, table: Table) -> dict[str, Any]:
 
 
 extras = written
-"""Its name for programs of 0.1.0."""
+"""The name of `written` in 0.1.0."""
 
 
 def read(cls: type[Any], body: Json, table: Table, where: str) -> dict[str, Any]:
-    """All fields of the table, as keyword arguments for `cls`: what `body` does not name is empty, or the first choice.
-    Raises Invalid."""
+    """Parse all fields of the table into keyword arguments for `cls`. A field missing from `body` is empty, or its
+    default choice. Raises Invalid."""
     hints, found = _hints(cls), dict[str, Any]()
     for attribute, name in table:
         hint, place = hints[attribute], f"{where}{where and '.'}{name}"
@@ -122,7 +121,7 @@ def _hints(cls: type[Any]) -> Mapping[str, Any]:
 
 
 def plain(name: str, value: object) -> Any:
-    """A value of the domain as JSON, by the general rule: CamelCase names, tuples as lists."""
+    """Convert a domain value to JSON by the general rule: CamelCase names, and tuples as lists."""
     if isinstance(value, (int, float)) and name in _SECONDS:
         return nanos(value)
     if isinstance(value, tuple):
@@ -136,7 +135,7 @@ def plain(name: str, value: object) -> Any:
 
 
 def read_extras(cls: type[Any], body: Json, table: Table, where: str) -> dict[str, Any]:
-    """Those of the extra fields that `body` names, as keyword arguments for `cls`."""
+    """Parse the extension fields present in `body` into keyword arguments for `cls`."""
     hints = _hints(cls)
     return {
         attribute: parse(hints[attribute], attribute, body[name], f"{where}.{name}")
@@ -146,7 +145,7 @@ def read_extras(cls: type[Any], body: Json, table: Table, where: str) -> dict[st
 
 
 def parse(hint: Any, name: str, value: Any, where: str) -> Any:
-    """`plain` undone, guided by the field's type. Raises Invalid."""
+    """Reverse `plain`, guided by the field's type. Raises Invalid."""
     origin, args = typing.get_origin(hint), typing.get_args(hint)
     if origin in (types.UnionType, typing.Union):
         if value is None:
@@ -179,8 +178,8 @@ def parse(hint: Any, name: str, value: Any, where: str) -> Any:
 
 
 class Fields(dict[str, Any]):
-    """A client's object. Fields are found whatever the case of their names, as Go's decoder finds them: docker-py
-    writes `replicated` for `Replicated`."""
+    """A JSON object from a client. Lookups ignore case, as Go's decoder does: docker-py writes `replicated` for
+    `Replicated`."""
 
     def _spelled(self, name: object) -> object:
         if super().__contains__(name):
@@ -207,7 +206,7 @@ def as_object(value: object, where: str) -> Json:
 
 
 def refuse(body: Json, where: str, reasons: Mapping[str, str]) -> None:
-    """Raise Invalid for a field that asks for what pyswarm has not: `reasons` by the field's name."""
+    """Raise Invalid if an unsupported field is set. `reasons` maps each such field to the explanation."""
     for name, reason in reasons.items():
         if body.get(name) == {} or present(body.get(name)):
             raise Invalid(f"{where}{where and '.'}{name} is not supported: {reason}")
@@ -222,12 +221,12 @@ def as_list(value: object, where: str) -> Sequence[Any]:
 
 
 def as_each(value: object, where: str, reader: Callable[[object, str], T]) -> tuple[T, ...]:
-    """A list, each of whose items is read with its own place."""
+    """Parse a list, passing each item to `reader` with its own field path."""
     return tuple(reader(item, f"{where}[{index}]") for index, item in enumerate(as_list(value, where)))
 
 
 def as_structs(cls: type[T], table: Table, value: object, where: str) -> tuple[T, ...]:
-    """A list of objects that a table describes whole."""
+    """Parse a list of objects that a table fully describes."""
     return as_each(value, where, lambda item, place: cls(**read(cls, as_object(item, place), table, place)))
 
 
@@ -284,7 +283,7 @@ def as_labels(value: object, where: str) -> dict[str, str]:
 
 
 def as_choice(value: object, where: str, choices: Sequence[str], default: str) -> Any:
-    """One of `choices`; Any because each caller's field is a Literal of exactly these."""
+    """Parse one of `choices`. Returns Any because each caller's field is a Literal of exactly these values."""
     text = as_text(value, where) or default
     if text not in choices:
         raise Invalid(f"{where}: unknown value {text!r}: choose one of {', '.join(choices)}")
@@ -311,7 +310,7 @@ def as_driver(value: object, where: str) -> Driver | None:
 
 
 def keep_pointers(struct: Struct, values: Mapping[str, Any]) -> Struct:
-    """Fields that are pointers in Go: there whenever they are not nil, even when false or zero."""
+    """Keep the fields that are pointers in Go, which are present whenever they are not nil, even if false or zero."""
     kept = dict(struct)
     zero = dict(struct.zero)
     for name, value in values.items():
@@ -321,7 +320,7 @@ def keep_pointers(struct: Struct, values: Mapping[str, Any]) -> Struct:
 
 
 def head(object_id: str, meta: Meta) -> dict[str, Any]:
-    """What every stored object begins with."""
+    """Return the fields that every stored object starts with."""
     return {
         "ID": object_id,
         "Version": go_struct("swarm.Version", {}, {"Index": meta.version}),

@@ -1,4 +1,4 @@
-"""Images in the Engine API's form, as the nodes tell of them: docker's filters, and what `inspect` adds; pure."""
+"""Docker's image filters and `inspect` fields, applied to the images that nodes report. Pure."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ FILTERS = ("before", "dangling", "label", "reference", "since", "until")
 
 
 def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float) -> list[Image]:
-    """The images that pass docker's filters: of several labels all have to match, of other keys one value. With
-    `reference` an image has the names alone that match. Raises Invalid for an unknown filter, NotFound for an
-    image of `before` or `since` that is not among them."""
+    """Return the images that pass Docker's filters. All `label` values must match; for other keys one value is enough.
+    With `reference`, an image keeps only its matching names. Raises Invalid for an unknown filter, and NotFound if
+    `before` or `since` names an image that is not in the list."""
     filters = by_key(pairs, FILTERS)
     dangling = [flag(value) for value in filters.get("dangling", ())]
     before = [_named(images, ref)["Created"] for ref in filters.get("before", ())]
@@ -38,9 +38,9 @@ def select(images: Sequence[Image], pairs: Sequence[tuple[str, str]], now: float
 
 
 def flag(text: str) -> bool:
-    """The value of the filter `dangling`. Raises Invalid."""
+    """Parse the value of the `dangling` filter. Raises Invalid."""
     if text not in ("true", "1", "false", "0"):
-        raise Invalid(f"invalid filter 'dangling={text}': write true or false")
+        raise Invalid(f"invalid filter 'dangling={text}': use true or false")
     return text in ("true", "1")
 
 
@@ -61,22 +61,22 @@ def _with_names(image: Image, patterns: Sequence[str]) -> Image:
 
 
 def _matches(name: str, repository: str, patterns: Sequence[str]) -> bool:
-    """Whether a name, with or without its tag, is one of those looked for (`web`, `web:1*`, `team/*`)."""
+    """Return whether a name, with or without its tag, matches one of the patterns (`web`, `web:1*`, `team/*`)."""
     return any(_glob(text, pattern) for text in (name, repository) for pattern in patterns)
 
 
 def _glob(text: str, pattern: str) -> bool:
-    """Go's path.Match: a star does not reach over a slash."""
+    """Match as Go's path.Match does, where a star does not match a slash."""
     parts, wanted = text.split("/"), pattern.split("/")
     return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted))
 
 
 _FORMER = ("Container", "ContainerConfig")
-"""Which container an image was made of."""
+"""Fields that identify the container from which an image was committed."""
 
 
 def image(found: Image, *, former: bool = False) -> dict[str, Any]:
-    """What `docker image inspect` shows of an image; `former`: to clients of an API before 1.45."""
+    """Return the output of `docker image inspect`. `former` includes the fields of API versions before 1.45."""
     if not former:
         found = {name: value for name, value in found.items() if name not in _FORMER}
     return {

@@ -1,4 +1,4 @@
-"""Who signs certificates, as Docker's clients read it: `TLSInfo` of nodes and of the cluster."""
+"""The certificate issuer as Docker's clients read it, in the `TLSInfo` of nodes and of the cluster."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pyswarm.transport import pki
 
 
 def with_issuer(info: Mapping[str, Any]) -> Mapping[str, Any]:
-    """With subject and public key of the root that is trusted, where one is known."""
+    """Add the subject and public key of the trusted root CA, if there is one."""
     root = info.get("TrustRoot")
     return {**info, **_issuer(root)} if root else info
 

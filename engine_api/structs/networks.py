@@ -1,4 +1,4 @@
-"""Networks, and who is on them."""
+"""JSON for networks and the services attached to them."""
 
 from __future__ import annotations
 
@@ -39,12 +39,13 @@ _POOL = (
     ("gateway", "Gateway"),
     ("aux_addresses", "AuxiliaryAddresses"),
 )
-_NO_TEMPLATES = "name the settings at each network"
+_NO_TEMPLATES = "specify the settings on each network"
 VXLAN_OPTION = "com.docker.network.driver.overlay.vxlanid_list"
 
 
 def network(obj: Network, services: Mapping[str, Struct] | None = None) -> Struct:
-    """A network as `GET /networks/{id}` shows it; `services` are those on it (`?verbose=true`)."""
+    """Convert a network to the response of `GET /networks/{id}`. `services` are the attached services
+    (`?verbose=true`)."""
     spec = obj.spec
     pools = [go_struct("network.IPAMConfig", {}, written(pool, _POOL)) for pool in _pools(obj)]
     options = strings(spec.driver.options)
@@ -82,7 +83,7 @@ def network(obj: Network, services: Mapping[str, Struct] | None = None) -> Struc
 def network_services(
     obj: Network, services: Iterable[Service], tasks: Iterable[Task], nodes: Iterable[Node]
 ) -> dict[str, Struct]:
-    """The services on a network by name, with their VIPs and the addresses of their tasks."""
+    """Return the services on a network by name, with their VIPs and their tasks' addresses."""
     hosts = {each.id: each.status.addr for each in nodes}
     members: dict[str, list[Struct]] = {}
     for each in tasks:
@@ -107,7 +108,7 @@ def network_services(
 
 
 def _pools(obj: Network) -> Sequence[IpamPool]:
-    """As allocated, with what was asked for beside the subnet; until then as asked for."""
+    """Return the allocated pools merged with their requested settings or, before allocation, the requested pools."""
     if not obj.pools:
         return obj.spec.ipam
     asked = obj.spec.ipam + (IpamPool(),) * len(obj.pools)
@@ -118,7 +119,7 @@ def _pools(obj: Network) -> Sequence[IpamPool]:
 
 
 def network_spec(body: object) -> NetworkSpec:
-    """The spec in the body of `POST /networks/create`. Raises Invalid."""
+    """Parse the body of `POST /networks/create`. Raises Invalid."""
     spec = as_object(body, "body")
     refuse(spec, "", {"ConfigOnly": _NO_TEMPLATES})
     refuse(as_object(spec.get("ConfigFrom"), "ConfigFrom"), "ConfigFrom", {"Network": _NO_TEMPLATES})

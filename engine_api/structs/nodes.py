@@ -1,4 +1,4 @@
-"""Tasks and nodes as they are."""
+"""JSON for tasks and nodes."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def _task_status(task: Task) -> Struct:
 
 
 def task(obj: Task, networks: Mapping[str, Network] | None = None) -> Struct:
-    """A task as the Engine API shows it. `networks` by id fills in the attachments' networks."""
+    """Convert a task to the Engine API's format. `networks`, keyed by id, fills in the networks of its attachments."""
     known = networks or {}
     attachments = [
         go_struct(
@@ -121,7 +121,7 @@ def _plugins(names: Sequence[str]) -> list[Struct]:
 
 
 def node_spec_json(spec: NodeSpec) -> Struct:
-    """A NodeSpec of the Engine API."""
+    """Convert a node spec to the Engine API's NodeSpec."""
     return go_struct(
         "swarm.NodeSpec",
         ({"Name": spec.name} if spec.name else {})
@@ -131,7 +131,7 @@ def node_spec_json(spec: NodeSpec) -> Struct:
 
 
 def node_spec(body: object, base: NodeSpec | None = None) -> NodeSpec:
-    """The spec in the body of a node update; fields it does not name keep `base`'s value. Raises Invalid."""
+    """Parse the body of a node update. Omitted fields keep the value in `base`. Raises Invalid."""
     spec, old = as_object(body, "body"), base or NodeSpec()
     states = ("active", "pause", "drain")
     return NodeSpec(
@@ -143,7 +143,7 @@ def node_spec(body: object, base: NodeSpec | None = None) -> NodeSpec:
 
 
 def node(obj: Node) -> Struct:
-    """A node as the Engine API shows it."""
+    """Convert a node to the Engine API's format."""
     description, manager = obj.description, None
     if obj.manager_status is not None:
         status = obj.manager_status

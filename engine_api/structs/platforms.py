@@ -1,4 +1,4 @@
-"""The platforms that clients name: `linux/arm/v7`, `arm64`, or the same as an object of JSON; pure."""
+"""Parses the platforms that clients specify: `linux/arm/v7`, `arm64`, or the equivalent JSON object. Pure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _ARCHITECTURES = ("386", "amd64", "arm", "arm64", "loong64", "mips64le", "ppc64l
 class Platform:
     os: str
     architecture: str = ""
-    """Any, where it is not said."""
+    """Empty means any architecture."""
     variant: str = ""
 
     def __str__(self) -> str:
@@ -26,7 +26,7 @@ class Platform:
 
 
 def read(texts: Iterable[str]) -> Sequence[Platform]:
-    """Of the values of a parameter. Raises Invalid."""
+    """Parse the values of a platform parameter. Raises Invalid."""
     return [_of_json(text) if text.startswith("{") else _of_words(text) for text in texts if text]
 
 
@@ -46,14 +46,14 @@ def _of_json(text: str) -> Platform:
     try:
         body = as_object(json.loads(text), "platform")
     except (ValueError, RecursionError):
-        raise Invalid(f"invalid platform {text!r}: it is no JSON") from None
+        raise Invalid(f"invalid platform {text!r}: it is not valid JSON") from None
     os, architecture, variant = (as_text(body.get(name), name) for name in ("os", "architecture", "variant"))
     return Platform(os or "linux", normal_architecture(architecture), variant)
 
 
 def check(name: str, image: Json, wanted: Sequence[Platform]) -> None:
-    """Raise NotFound for an image of none of the platforms, at which docker's client pulls one: a node keeps an image
-    for one platform."""
+    """Raise NotFound if the image matches none of the platforms, which makes the Docker client pull it. A node stores
+    one platform per image."""
     own = Platform(image.get("Os") or "linux", normal_architecture(image.get("Architecture") or ""))
     if wanted and not any(
         each.os == own.os and each.architecture in ("", own.architecture) for each in wanted

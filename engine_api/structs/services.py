@@ -1,4 +1,4 @@
-"""Services: their specs, counts and state."""
+"""JSON for services: their specs, task counts and state."""
 
 from __future__ import annotations
 
@@ -184,24 +184,25 @@ def _read_endpoint(value: object, base: EndpointSpec, where: str) -> EndpointSpe
 
 
 _BESIDE = {"Networks": "beside"}
-"""In `asked` of a service whose networks were named beside its task's template, as old clients do: they read them
-there."""
+"""Stored in `asked` if the client put the networks next to the task template, as old clients do. They expect to read
+them back there."""
 
 
 def _asked(spec: ServiceSpec) -> Json:
-    """What a client said in another way than the spec does."""
+    """Return the parts of the client's request that the spec represents differently."""
     return json.loads(spec.asked) if spec.asked else {}
 
 
 def _image(spec: ServiceSpec) -> str:
-    """One that was named without a tag is shown so, as clients compare it: it is kept with its tag and digest."""
+    """Return the image name to show. An image given without a tag is shown that way, because clients compare it,
+    although it is stored with tag and digest."""
     image, said = spec.task.container.image, _asked(spec).get("Image", "")
     return said if said and image.partition("@")[0] in (said, tagged(said)) else image
 
 
 def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
-    """The task with its image, and what is to be `asked` of it. Who sends back the name that was shown keeps the image,
-    unless new tasks are wanted in any case."""
+    """Return the task with its image resolved, and the entries to store in `asked`. A client that sends back the name
+    it was shown keeps the pinned image, unless it forces an update."""
     image = task.container.image
     if image != _image(base):
         return task, {"Image": image} if image != tagged(image) else {}
@@ -212,7 +213,7 @@ def _read_image(task: TaskSpec, base: ServiceSpec) -> tuple[TaskSpec, Json]:
 
 
 def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
-    """A ServiceSpec of the Engine API. `defaults` is its `insertDefaults`."""
+    """Convert a service spec to the Engine API's ServiceSpec. `defaults` corresponds to `insertDefaults`."""
     container = replace(spec.task.container, image=_image(spec))
     task = task_spec(
         replace(spec.task, container=container), defaults=defaults, restart="RestartPolicy" in _asked(spec)
@@ -241,25 +242,31 @@ def service_spec_json(spec: ServiceSpec, *, defaults: bool = False) -> Struct:
     )
 
 
-def _said(body: Json, full: Json, plain: Json) -> Json:
-    """The body without what is in it only because the client has read the service with `insertDefaults`: written
-    back, it would count as a change, and replace tasks that are as they should be."""
+def _without_defaults(body: Json, full: Json, plain: Json) -> Json:
+    """Strip the values that are in the body only because the client read the service with `insertDefaults`. Written
+    back, they would count as a change and needlessly replace tasks."""
     kept: dict[str, Any] = {}
     for name, value in body.items():
         if name in full and name not in plain and value == full[name]:
             continue
         whole, part = full.get(name), plain.get(name)
         nested = isinstance(value, Mapping) and isinstance(whole, Mapping) and isinstance(part, Mapping)
-        kept[name] = _said(cast("Json", value), cast("Json", whole), cast("Json", part)) if nested else value
+        kept[name] = (
+            _without_defaults(cast("Json", value), cast("Json", whole), cast("Json", part))
+            if nested
+            else value
+        )
     return kept
 
 
 def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
-    """The spec in the body of a create, or of an update of a service whose spec was `base`: fields that the
-    Engine API does not have keep their value. Raises Invalid, naming the field."""
+    """Parse the body of a service create, or of an update to the spec `base`. Fields that the Engine API lacks keep
+    their value. Raises Invalid, naming the field."""
     spec = as_object(body, "body")
     if base is not None:
-        spec = as_object(_said(spec, service_spec_json(base, defaults=True), service_spec_json(base)), "body")
+        spec = as_object(
+            _without_defaults(spec, service_spec_json(base, defaults=True), service_spec_json(base)), "body"
+        )
     old = base or ServiceSpec()
     task = read_task_spec(spec.get("TaskTemplate"), old.task, "TaskTemplate")
     beside = not task.networks and bool(spec.get("Networks"))
@@ -274,7 +281,7 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
     if policy.get("Condition") and task.restart == RestartPolicy():
         asked["RestartPolicy"] = "usual"
     if mode.kind.endswith("-job") and not policy.get("Condition"):
-        # A job that says nothing of when to restart does so on failure: to have completed is its end.
+        # A job without a restart condition restarts only on failure, so that a completed task is not run again.
         task = replace(task, restart=replace(task.restart, condition="on-failure"))
     return replace(
         old,
@@ -291,7 +298,7 @@ def service_spec(body: object, base: ServiceSpec | None = None) -> ServiceSpec:
 
 
 def _one_each(vips: Iterable[VirtualIP]) -> Iterable[VirtualIP]:
-    """One virtual IP a network, as clients expect: the IPv4 one where there is one."""
+    """Return one virtual IP per network, as clients expect, preferring IPv4."""
     return {vip.network_id: vip for vip in sorted(vips, key=lambda vip: ":" not in vip.addr)}.values()
 
 
@@ -327,7 +334,7 @@ def _update_status(status: UpdateStatus | None) -> Struct | None:
 
 
 def service(obj: Service, *, defaults: bool = False, counts: ServiceCounts | None = None) -> Struct:
-    """A service as the Engine API shows it; `counts` adds ServiceStatus (`?status=true`)."""
+    """Convert a service to the Engine API's format. `counts` adds ServiceStatus (`?status=true`)."""
     status = job = None
     if counts is not None:
         status = go_struct(

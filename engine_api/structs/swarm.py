@@ -1,4 +1,4 @@
-"""The cluster as a whole: its settings, its CA, `docker info`."""
+"""JSON for the cluster: its settings, its CA and `docker info`."""
 
 from __future__ import annotations
 
@@ -57,11 +57,11 @@ _RAFT = (
     ("slow_follower_entries", "LogEntriesForSlowFollowers"),
 )
 _TICKS: Mapping[str, int] = {"ElectionTick": 10, "HeartbeatTick": 1}
-"""Swarm's, which cannot be changed there either once the swarm is there."""
+"""Swarm's values. Swarm does not allow changing them after creation either."""
 
 
 def cluster_spec_json(spec: ClusterSpec) -> Struct:
-    """The Engine API's swarm Spec."""
+    """Convert the cluster spec to the Engine API's swarm Spec."""
     return go_struct(
         "swarm.Spec",
         {
@@ -96,7 +96,7 @@ def _external_ca(ca: ExternalCA) -> Struct:
 
 
 def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Struct:
-    """The cluster as `GET /swarm` shows it; `join_tokens` are the whole tokens (worker, manager)."""
+    """Convert the cluster to the response of `GET /swarm`. `join_tokens` are the full (worker, manager) tokens."""
     tokens = {}
     if join_tokens is not None:
         worker, manager = join_tokens
@@ -121,8 +121,8 @@ def cluster(obj: Cluster, *, join_tokens: tuple[str, str] | None = None) -> Stru
 
 
 def info(found: InfoResponse, own: Node | None, state: str = "active", *, manager: bool = True) -> Struct:
-    """`GET /info` of the manager that answers, as far as it has a meaning for a cluster; `own` is its node. Of a
-    machine without a manager that answers, `state` says what it is: inactive, locked, or an active worker."""
+    """Return the parts of `GET /info` that apply to a cluster. `own` is the connected manager's node. For a machine
+    without a reachable manager, `state` is inactive, locked, or active (a worker)."""
     description = own.description if own else NodeDescription()
     swarm = Struct(
         {
@@ -168,7 +168,7 @@ def info(found: InfoResponse, own: Node | None, state: str = "active", *, manage
 
 
 def cluster_spec(body: object, base: ClusterSpec | None = None) -> ClusterSpec:
-    """The spec in the body of a swarm update; what it does not name keeps `base`'s value. Raises Invalid."""
+    """Parse the body of a swarm update. Omitted fields keep the value in `base`. Raises Invalid."""
     spec, old = as_object(body, "body"), base or ClusterSpec()
 
     def part(name: str, field: str) -> Any:
@@ -176,7 +176,7 @@ def cluster_spec(body: object, base: ClusterSpec | None = None) -> ClusterSpec:
 
     for name, value in _TICKS.items():
         if part("Raft", name) not in (None, 0, value):
-            raise Invalid(f"Raft.{name} cannot be changed: etcd keeps its own time")
+            raise Invalid(f"Raft.{name} cannot be changed: etcd uses its own timing")
     external = old.external_cas
     if spec.get("CAConfig") is not None:
         external = as_each(part("CAConfig", "ExternalCAs"), "CAConfig.ExternalCAs", _read_external_ca)
@@ -203,7 +203,8 @@ def cluster_spec(body: object, base: ClusterSpec | None = None) -> ClusterSpec:
 
 
 def _raft(body: Json, old: RaftSettings) -> RaftSettings:
-    """With the settings that are named. Old snapshots can be none; of the others 0 says nothing."""
+    """Apply the Raft settings in the body. 0 means unchanged, except for KeepOldSnapshots, where it is a valid
+    value."""
     changes = {
         attribute: as_int(body[name], f"Raft.{name}")
         for attribute, name in _RAFT
@@ -213,7 +214,7 @@ def _raft(body: Json, old: RaftSettings) -> RaftSettings:
 
 
 def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
-    """The spec in the body of `POST /swarm/init`, for a cluster that is there. Raises Invalid."""
+    """Parse the body of `POST /swarm/init` for an existing cluster. Raises Invalid."""
     request = as_object(body, "body")
     spec = as_object(request.get("Spec"), "Spec")
     pools = as_texts(request.get("DefaultAddrPool"), "DefaultAddrPool")
@@ -229,7 +230,7 @@ def new_cluster_spec(body: object, present: ClusterSpec) -> ClusterSpec:
 
 def _read_external_ca(value: object, where: str) -> ExternalCA:
     body = as_object(value, where)
-    refuse(body, where, {"Options": "cfssl has none"})
+    refuse(body, where, {"Options": "cfssl takes no options"})
     said = read(ExternalCA, body, _EXTERNAL_CA, where)
     said["protocol"] = said["protocol"] or "cfssl"
     return ExternalCA(**said)
@@ -237,15 +238,15 @@ def _read_external_ca(value: object, where: str) -> ExternalCA:
 
 @dataclass(frozen=True, slots=True)
 class NewRoot:
-    """The root CA that is to replace the present one, in PEM; one that is made where both are empty."""
+    """The root CA to rotate to, in PEM. If both fields are empty, a new one is generated."""
 
     cert: str = ""
     key: str = ""
 
 
 def new_root(body: object, present: ClusterSpec | None = None) -> NewRoot | None:
-    """What a swarm update says of the root CA; None if it may stay. `ForceRotate` asks for a new one with another
-    number than it has. Raises Invalid."""
+    """Return the root CA that a swarm update requests, or None to keep the current one. A changed `ForceRotate` number
+    requests a new one. Raises Invalid."""
     ca = as_object(as_object(body, "body").get("CAConfig"), "CAConfig")
     root = NewRoot(
         cert=as_text(ca.get("SigningCACert"), "CAConfig.SigningCACert"),
@@ -257,13 +258,13 @@ def new_root(body: object, present: ClusterSpec | None = None) -> NewRoot | None
 
 
 def unlock_key(body: object) -> str:
-    """The key in the body of `POST /swarm/unlock`. Raises Invalid."""
+    """Parse the key from the body of `POST /swarm/unlock`. Raises Invalid."""
     return as_text(as_object(body, "body").get("UnlockKey"), "UnlockKey")
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """A user of a registry, by the name that docker's files have for it."""
+    """Credentials for a registry, which is named as in Docker's configuration files."""
 
     server: str
     name: str
@@ -272,7 +273,7 @@ class Login:
 
 
 def login(body: object) -> Login:
-    """What `POST /auth` is to check. Raises Invalid."""
+    """Parse the credentials from the body of `POST /auth`. Raises Invalid."""
     spec = as_object(body, "body")
     return Login(
         server=as_text(spec.get("serveraddress"), "serveraddress"),

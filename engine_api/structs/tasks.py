@@ -1,4 +1,4 @@
-"""A task's spec: resources, restarts, placement, networks."""
+"""JSON for a task's spec: resources, restart policy, placement and networks."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ CGROUP_SETTINGS = (
     ("blkio_weight", "BlkioWeight"),
     ("memory_low", "MemoryReservation"),
 )
-"""As in a container's HostConfig."""
+"""Named as in a container's HostConfig."""
 _RESOURCES_EXTRA = (
     ("swap", "SwapBytes"),
     ("swappiness", "MemorySwappiness"),
@@ -234,7 +234,7 @@ def read_attachments(
         body = as_object(item, place)
         wish = read(NetworkAttachmentSpec, body, _ATTACHMENT, place)
         if not wish["target"]:
-            raise Invalid(f"{place}.Target is missing: name the network")
+            raise Invalid(f"{place}.Target is missing: specify the network")
         extra = read_extras(NetworkAttachmentSpec, body, _ATTACHMENT_EXTRA, place)
         return replace(before.get(wish["target"], NetworkAttachmentSpec(**wish)), **wish, **extra)
 
@@ -242,8 +242,8 @@ def read_attachments(
 
 
 def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) -> Struct:
-    """A TaskSpec of the Engine API. `defaults` fills in what the user did not say.
-    With `restart` the usual restart policy is shown, too."""
+    """Convert a task spec to the Engine API's TaskSpec. `defaults` fills in unset values. With `restart`, the default
+    restart policy is shown too."""
     container = container_spec(spec.container)
     if defaults:
         container = _with_defaults(container)
@@ -264,7 +264,7 @@ def task_spec(spec: TaskSpec, *, defaults: bool = False, restart: bool = False) 
 
 
 def _with_defaults(container: Struct) -> Struct:
-    """What the Engine API adds for `insertDefaults`, at the places where Go has these fields."""
+    """Add the defaults that the Engine API inserts for `insertDefaults`, in Go's field order."""
     filled: dict[str, Any] = {
         "StopGracePeriod": nanos(10.0),
         "DNSConfig": go_struct("*swarm.DNSConfig", {}, {"Nameservers": [], "Search": [], "Options": []}),
@@ -284,8 +284,8 @@ def _with_defaults(container: Struct) -> Struct:
 
 
 _UNSERVED = {
-    "PluginSpec": "plugins are not run as services: use a container",
-    "NetworkAttachmentSpec": "containers are put on networks by `docker network connect`",
+    "PluginSpec": "plugin services are not supported: use a container",
+    "NetworkAttachmentSpec": "attach containers to networks with `docker network connect`",
 }
 
 
@@ -293,7 +293,9 @@ def read_task_spec(value: object, base: TaskSpec, where: str) -> TaskSpec:
     body = as_object(value, where)
     refuse(body, where, _UNSERVED)
     if as_text(body.get("Runtime"), f"{where}.Runtime") not in ("", "container"):
-        raise Invalid(f"{where}.Runtime: {body['Runtime']!r}: services run containers alone: leave it out")
+        raise Invalid(
+            f"{where}.Runtime: {body['Runtime']!r}: services can only run containers: omit this field"
+        )
     container = read_container(body.get("ContainerSpec"), base.container, f"{where}.ContainerSpec")
     task = replace(
         base,
