@@ -125,7 +125,7 @@ class App:
                 f"this node is a worker: run this command on a manager ({managers}), or select one with "
                 f"--context{more}"
             )
-        return f"this node's manager does not run: {_manager_error(config)}"
+        return f"this node's manager is not running: {_manager_error(config)}"
 
     def run(self, work: Callable[[Client], Awaitable[T]]) -> T:
         """Run `work` with a connection, in a new event loop."""

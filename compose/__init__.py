@@ -1,1 +1,1 @@
-"""Compose files to specs: a loader in passes, each pure but the reading of files."""
+"""Converts Compose files to specs. The loader runs in passes, all of which are pure except for reading the files."""

@@ -1,9 +1,8 @@
-"""How a mapping of a Compose file is described, once for the check of what was written and for the typed value.
+"""Declares each mapping of a Compose file once, for both validation and typed access.
 
-An attribute of a `Part` is the shape of its value: what may be written, and of which type the value is. What more there
-is to say stands around it: `given(TEXT, "tcp")`. `Part.shape` reads the file. A call of the class makes a value: a
-pydantic model (`model`), put off until somebody asks, since importing pydantic costs more than reading a file.
-"""
+An attribute of a `Part` is a shape, which defines the accepted syntax and the value's type. Wrappers add further
+properties, such as a default: `given(TEXT, "tcp")`. `Part.shape` parses the file. Calling the class creates a value of
+a pydantic model (`model`), which is built lazily because importing pydantic takes longer than reading a file."""
 
 from __future__ import annotations
 
@@ -22,11 +21,11 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 P = TypeVar("P", bound="Part")
 NATURAL = object()
-"""The default of a shape's type: "", 0, an empty list, a part with its defaults."""
+"""Marks the natural default of a shape's type: "", 0, an empty list, or a part with its own defaults."""
 
 
 class Attribute:
-    """A shape, and what else is said of an attribute."""
+    """A shape together with an attribute's other properties."""
 
     __slots__ = ("default", "key", "optional", "required", "shape")
 
@@ -37,11 +36,12 @@ class Attribute:
         self.optional = False
         """Whether the typed value may be None."""
         self.key = ""
-        """As written in the file; "" for the attribute's own name."""
+        """The key in the file, or "" if it equals the attribute's name."""
 
 
 def _attribute(shape: Any, **said: object) -> Any:
-    """A new one, of which this is said too. (`Any`: for the type checker an attribute is a shape of its type.)"""
+    """Return a copy of the attribute with these properties set. Typed `Any` because type checkers treat an attribute as
+    a shape."""
     made = Attribute(shape)
     if isinstance(shape, Attribute):
         said = {name: getattr(shape, name) for name in Attribute.__slots__} | said
@@ -51,32 +51,32 @@ def _attribute(shape: Any, **said: object) -> Any:
 
 
 def given(shape: Shape[T], default: T) -> Shape[T]:
-    """With another value for a file that does not say it."""
+    """Give the attribute a default for files that omit it."""
     return _attribute(shape, default=default)
 
 
 def maybe(shape: Shape[T]) -> Shape[T | None]:
-    """None when the file does not say it."""
+    """Make the attribute optional, with None as its default."""
     return _attribute(shape, default=None, optional=True)
 
 
 def need(shape: Shape[T]) -> Shape[T]:
-    """The file has to say it."""
+    """Make the attribute required."""
     return _attribute(shape, required=True)
 
 
 def called(key: str, shape: Shape[T]) -> Shape[T]:
-    """Named otherwise in the file."""
+    """Give the attribute a different key in the file."""
     return _attribute(shape, key=key)
 
 
 def of(part: type[P]) -> Shape[P]:
-    """The mapping that `part` describes."""
+    """Return the shape of the mapping that `part` describes."""
     return part.shape
 
 
 class Part:
-    """Any mapping of the file."""
+    """Base class for declaring a mapping of a Compose file."""
 
     shape: ClassVar[Obj[Any]] = Obj({})
 
@@ -88,7 +88,8 @@ class Part:
         open_ended: bool = False,
         deprecated: Mapping[str, str] | None = None,
     ) -> None:
-        """The arguments are those of `Obj`. Every name in the class is an attribute, but for those with a `_`."""
+        """Build the subclass's shape. The arguments are those of `Obj`. Every name in the class that does not start
+        with `_` is an attribute."""
         fields = dict(cls.shape.fields)
         required: list[str] = []
         for name, each in vars(cls).items():
@@ -102,7 +103,7 @@ class Part:
 
     @classmethod
     def attributes(cls) -> Mapping[str, Attribute]:
-        """By name, those of its bases first."""
+        """Return the attributes by name, inherited ones first."""
         found: dict[str, Attribute] = {}
         for part in reversed(cls.__mro__):
             if issubclass(part, Part) and part is not Part:
@@ -115,7 +116,7 @@ class Part:
 
     @property
     def extensions(self) -> dict[str, Any]:
-        """The `x-` keys; values have them (`_base`)."""
+        """Return the `x-` keys. Implemented by the pydantic values (see `_base`)."""
         raise NotImplementedError
 
 
@@ -135,7 +136,7 @@ PLAIN: Mapping[type[Shape[Any]], type] = {
 
 @cache
 def model(part: type[Part]) -> type[BaseModel]:
-    """The pydantic model of a part."""
+    """Build the pydantic model of a part."""
     from pydantic import Field, create_model
 
     fields: dict[str, Any] = {}
@@ -155,7 +156,7 @@ def _base() -> type[BaseModel]:
 
         @property
         def extensions(self) -> dict[str, Any]:
-            """The `x-` keys."""
+            """Return the `x-` keys."""
             return dict(self.model_extra or {})
 
     return Value
@@ -168,7 +169,8 @@ def _default(attribute: Attribute, kind: Any) -> dict[str, Any]:
 
 
 def _kind(shape: Shape[Any]) -> Any:
-    """The type of a canonical value, as pydantic takes it. Called without arguments it gives the value's default."""
+    """Return the pydantic type of a shape's canonical value. Calling the type without arguments gives the default
+    value."""
     from pydantic import BeforeValidator
 
     if type(shape) in PLAIN:
@@ -194,7 +196,7 @@ def _kind(shape: Shape[Any]) -> Any:
 
 
 def _seconds(value: object) -> object:
-    """Written as Go prints durations; held in seconds."""
+    """Convert a duration in Go's notation to seconds."""
     if isinstance(value, str):
         span = parse_duration(value)
         if span is None:

@@ -1,4 +1,4 @@
-"""The images that a project builds, and their order."""
+"""The images that a project builds, and the order in which to build them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Build:
     target: str = ""
     labels: Mapping[str, str]
     tags: tuple[str, ...] = ()
-    """More tags for the same image."""
+    """Additional tags for the same image."""
     cache_from: tuple[str, ...] = ()
     no_cache: bool = False
     pull: bool = False
@@ -42,19 +42,19 @@ class Build:
     """Build secrets by id."""
     ssh: tuple[str, ...] = ()
     ulimits: tuple[str, ...] = ()
-    """`name=soft:hard`."""
+    """Entries of the form `name=soft:hard`."""
     platforms: tuple[str, ...] = ()
     bases: tuple[Build, ...] = ()
-    """Those of the services whose images are among its further contexts."""
+    """Builds of the services whose images this build uses as additional contexts."""
 
 
 def image_name(stack: str, service: str) -> str:
-    """The tag of a service that says `build` and no `image`: docker compose's rule, `stack-service`."""
+    """Return the tag for a service with `build` but no `image`. As in Docker Compose, it is `stack-service`."""
     return f"{stack}-{service}:latest"
 
 
 def in_order(builds: Sequence[Build]) -> list[Build]:
-    """Each image once, after its bases, which it then names no more."""
+    """Return one build per image, each after its bases and with `bases` cleared."""
     found: dict[str, Build] = {}
 
     def take(build: Build) -> None:
@@ -69,7 +69,7 @@ def in_order(builds: Sequence[Build]) -> list[Build]:
 
 
 class Builds:
-    """Of one project; mistakes go to `report`."""
+    """Collects the builds of one project. Errors go to `report`."""
 
     def __init__(self, project: Project, stack: str, report: Report) -> None:
         self._project = project
@@ -78,7 +78,7 @@ class Builds:
         self._made: dict[str, Build | None] = {}
 
     def of(self, name: str) -> Build | None:
-        """None for a service that builds nothing, and for one that is asked for by its own bases."""
+        """Return a service's build, or None if it has none or its build depends on itself."""
         if name not in self._made:
             self._made[name] = None
             service = self._project.services.get(name) or self._project.disabled.get(name)
@@ -87,7 +87,8 @@ class Builds:
         return self._made[name]
 
     def _contexts(self, name: str, build: model.Build) -> tuple[Mapping[str, str], tuple[Build, ...]]:
-        """The further contexts with images in place of services, and the builds of these."""
+        """Return the additional contexts with `service:` references replaced by images, and the builds of those
+        images."""
         contexts, bases = dict(build.additional_contexts), list[Build]()
         for key, place in build.additional_contexts.items():
             kind, _, other = place.partition(":")
@@ -96,13 +97,13 @@ class Builds:
                 bases.append(base)
             elif kind == "service":
                 self._report.error(
-                    f'service "{other}" has no "build" that can be done before this one',
+                    f'service "{other}" has no "build" that can run before this one',
                     *self._project.place("services", name, "build", "additional_contexts", key),
                 )
         return contexts, tuple(bases)
 
     def _key(self, entry: str) -> str:
-        """An entry of `ssh`, whose path is from the project's directory."""
+        """Resolve the path of an `ssh` entry against the project's directory."""
         id, _, path = entry.partition("=")
         return entry if path[:1] in ("", "~") else f"{id}={posixpath.join(self._project.directory, path)}"
 

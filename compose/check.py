@@ -1,4 +1,4 @@
-"""What must hold between the parts of a project: every name that is used exists, nothing contradicts."""
+"""Consistency checks across a project: every referenced name exists, and no settings contradict each other."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from compose.tree import Node, below, child_path, mapping, sequence
 
 
 def check(root: Node, report: Report, disabled: Mapping[str, Node]) -> None:
-    """Report everything that is inconsistent. `disabled` are the services that no profile enables."""
+    """Report every inconsistency. `disabled` holds the services that no active profile enables."""
     _Checker(root, report, disabled).run()
 
 
@@ -82,7 +82,7 @@ class _Checker:
         mode = value.get("network_mode")
         if mode is not None and mode.value and mapping(networks):
             self._report.error(
-                '"network_mode" and "networks" exclude each other', f"{path}.network_mode", mode.pos
+                '"network_mode" and "networks" cannot be used together', f"{path}.network_mode", mode.pos
             )
 
     def _references(self, value: Mapping[str, Node], path: str) -> None:
@@ -119,12 +119,14 @@ class _Checker:
                 continue
             if required is not None and required.value is False:
                 if target not in self._disabled:
-                    self._report.warn(f'service "{target}" is not defined: not waited for', place, position)
+                    self._report.warn(
+                        f'service "{target}" is not defined: the dependency is ignored', place, position
+                    )
                 continue
             if target in self._disabled:
                 profiles = ", ".join(item.text() for item in sequence(self._disabled[target].get("profiles")))
                 message = f'service "{target}" is only enabled by the profile {profiles}'
-                self._report.error(f"{message}: enable it, or say required: false", place, position)
+                self._report.error(f"{message}: enable it, or set required: false", place, position)
                 continue
             hint = self._near(target, self._services)
             self._report.error(f'service "{target}" is not defined{hint}', place, position)
@@ -144,7 +146,7 @@ class _Checker:
         interval, period = health.get("start_interval"), health.get("start_period")
         if interval is not None and period is None:
             self._report.warn(
-                '"start_interval" counts only during "start_period", which is not set',
+                '"start_interval" applies only during "start_period", which is not set',
                 f"{path}.healthcheck.start_interval",
                 interval.pos,
             )
@@ -171,14 +173,16 @@ class _Checker:
             )
 
     def _cluster(self, node: Node | None, path: str) -> None:
-        """What pyswarm adds: a schedule that can be read, bounds in order."""
+        """Check the `x-pyswarm` extension: the schedule is complete and the autoscale bounds are consistent."""
         schedule = below(node, "schedule")
         if schedule is not None:
             said, cron = schedule.get("schedule"), schedule.get("cron")
             if said is None and cron is None:
                 self._report.error('key "cron" is missing', f"{path}.schedule", schedule.pos)
             elif said is not None and cron is not None:
-                self._report.error('"schedule" and "cron" exclude each other', f"{path}.schedule", cron.pos)
+                self._report.error(
+                    '"schedule" and "cron" cannot be used together', f"{path}.schedule", cron.pos
+                )
         autoscale = below(node, "autoscale")
         if autoscale is None:
             return
@@ -188,12 +192,14 @@ class _Checker:
             self._report.error(f'"min" {bounds[0]} is above "max" {bounds[1]}', f"{path}.autoscale", low.pos)
         if not any(autoscale.get(key) for key in ("cpu", "memory", "metric")):
             self._report.error(
-                'needs what to scale by: "cpu", "memory", or "metric" and "target"',
+                'needs a scaling target: "cpu", "memory", or "metric" and "target"',
                 f"{path}.autoscale",
                 autoscale.pos,
             )
         if (autoscale.get("metric") is None) != (autoscale.get("target") is None):
-            self._report.error('"metric" and "target" go together', f"{path}.autoscale", autoscale.pos)
+            self._report.error(
+                '"metric" and "target" must be used together', f"{path}.autoscale", autoscale.pos
+            )
 
     def _limits(self, value: Mapping[str, Node], path: str) -> None:
         for key, where, other in (
@@ -215,7 +221,7 @@ class _Checker:
         for index, mount in enumerate(sequence(value.get("volumes"))):
             place = f"{path}.volumes[{index}]"
             if not isinstance(mount.value, dict):
-                continue  # was reported when it was read
+                continue  # already reported while parsing
             kind, source, target = mount.get("type"), mount.get("source"), mount.get("target")
             if target is None or not target.value:
                 self._report.error('key "target" is missing', place, mount.pos)
@@ -237,7 +243,7 @@ class _Checker:
         inline, file = build.get("dockerfile_inline"), build.get("dockerfile")
         if inline is not None and file is not None and file.value:
             self._report.error(
-                '"dockerfile" and "dockerfile_inline" exclude each other', f"{path}.build", file.pos
+                '"dockerfile" and "dockerfile_inline" cannot be used together', f"{path}.build", file.pos
             )
         for name, context in mapping(build.get("additional_contexts")).items():
             target = context.text().removeprefix("service:")
@@ -249,7 +255,7 @@ class _Checker:
         platforms = sequence(build.get("platforms"))
         if platform is not None and platforms and platform.value not in [item.value for item in platforms]:
             self._report.error(
-                f'"platforms" of the build does not hold the service\'s platform "{platform.text()}"',
+                f'"platforms" of the build does not include the service\'s platform "{platform.text()}"',
                 f"{path}.build.platforms",
                 platforms[0].pos,
             )
@@ -276,10 +282,11 @@ class _Checker:
                 self._report.error(f"needs one of {', '.join(ways)}, or external: true", path, node.pos)
             elif len(said) > 1:
                 names = " and ".join(f'"{way}"' for way in said)
-                self._report.error(f"{names} exclude each other", path, node.key_position(said[1]))
+                self._report.error(f"{names} cannot be used together", path, node.key_position(said[1]))
 
     def _external(self, kind: str, entries: Mapping[str, Node]) -> None:
-        """What is external is not created here. docker compose refuses other settings for volumes only."""
+        """Report settings on external resources, which are not created here. Like Docker Compose, treat them as errors
+        only for volumes."""
         for name, node in entries.items():
             external = node.get("external")
             if external is None or external.value is not True:
@@ -287,7 +294,7 @@ class _Checker:
             for key, child in mapping(node).items():
                 if key in ("external", "name", "ipam") or key.startswith("x-") or not _said(child):
                     continue
-                message = f'"{key}" has no place on what is external: it is not created here'
+                message = f'"{key}" does not apply to an external resource, which is not created by this file'
                 path, position = f"{child_path(kind, name)}.{key}", node.key_position(key)
                 if kind == "volumes":
                     self._report.error(message, path, position)
@@ -309,7 +316,7 @@ class _Checker:
             seen.setdefault(container.text(), name)
 
     def _cycles(self) -> None:
-        """Report one cycle for each knot of services that wait for each other."""
+        """Report one dependency cycle for each group of services that depend on each other."""
         state: dict[str, int] = {}
         for start in self._services:
             if state.get(start) is None:
@@ -334,7 +341,7 @@ class _Checker:
                 assert depends is not None
                 alone = len(cycle) == 2
                 self._report.error(
-                    "waits for itself" if alone else f"services wait for each other: {' -> '.join(cycle)}",
+                    "depends on itself" if alone else f"dependency cycle: {' -> '.join(cycle)}",
                     f"{child_path('services', trail[-1])}.depends_on",
                     depends.key_position(following),
                 )

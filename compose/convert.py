@@ -1,8 +1,7 @@
-"""A project becomes specs: what `stack deploy` sends to the managers.
+"""Converts a project to the specs that `stack deploy` sends to the managers.
 
-Names get the stack's prefix as `docker stack deploy` gives it, and defaults are the same. What a cluster
-treats differently from one machine is in `compose.support`.
-"""
+Names get the stack's prefix as in `docker stack deploy`, and the defaults are the same. `compose.support` lists the
+attributes that a cluster treats differently from a single machine."""
 
 from __future__ import annotations
 
@@ -51,12 +50,12 @@ from pyswarm.validation.mount_options import tmpfs
 from pyswarm.validation.validate import IMAGE, JOINING, MAX_CONFIG, MAX_SECRET
 
 _CONDITIONS = {"no": "none", "always": "any", "unless-stopped": "any"}
-"""Words of `restart` that docker compose takes for a condition, too."""
+"""Values of `restart` that Docker Compose also accepts as a restart policy's condition."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackSpecs:
-    """Everything that a stack is to be, by full names, each kind sorted by name."""
+    """The desired state of a stack. Objects have their full names, and each kind is sorted by name."""
 
     stack: str
     services: tuple[ServiceSpec, ...] = ()
@@ -65,7 +64,7 @@ class StackSpecs:
     secrets: tuple[SecretSpec, ...] = ()
     configs: tuple[ConfigSpec, ...] = ()
     external_networks: tuple[str, ...] = ()
-    """Names that must exist in the cluster before."""
+    """Names of networks that must already exist in the cluster."""
     external_volumes: tuple[str, ...] = ()
     external_secrets: tuple[str, ...] = ()
     external_configs: tuple[str, ...] = ()
@@ -74,12 +73,11 @@ class StackSpecs:
 
 
 def convert_stack(project: Project, stack: str, *, one_machine: bool = False) -> StackSpecs:
-    """The specs of `project` as the stack named `stack`. On `one_machine` folders to bind that are not there may be
-    made, as docker compose has it; no node of a cluster gets them by accident.
+    """Convert `project` to the specs of the stack named `stack`. With `one_machine`, missing bind mount directories may
+    be created, as in Docker Compose; on a cluster they never are, so that no node gets them by accident.
 
-    Raises ComposeErrors when something cannot be deployed: a secret's file is missing, an address range
-    of ports cannot be published, ...
-    """
+    Raises ComposeErrors if something cannot be deployed, such as a secret whose file is missing or a port range that
+    cannot be published."""
     return _Converter(project, stack, one_machine).convert()
 
 
@@ -135,7 +133,7 @@ class _Converter:
     # ------------------------------------------------------------------------------------ names
 
     def _scoped(self, key: str, name: str) -> str:
-        """The full name of a resource: what the file says, else the stack's name in front of its key."""
+        """Return a resource's full name: the name set in the file, else its key prefixed with the stack's name."""
         return name if name and name != f"{self._project.name}_{key}" else f"{self._stack}_{key}"
 
     def _at(self, service: str, *steps: str | int) -> tuple[str, Position]:
@@ -145,7 +143,7 @@ class _Converter:
         return f"{self._stack}_{service}"
 
     def _awaited_services(self) -> frozenset[str]:
-        """Services that others wait for to complete."""
+        """Return the services whose completion other services wait for."""
         return frozenset(
             target
             for service in self._services.values()
@@ -166,7 +164,7 @@ class _Converter:
     # ---------------------------------------------------------------------------------- services
 
     def _as_run(self, spec: ServiceSpec) -> ServiceSpec:
-        """With the label by which the managers know a project's service from a stack's."""
+        """Add the label by which the managers distinguish a `compose up` service from a stack's."""
         if not self._one_machine:
             return spec
         return with_container(spec, labels={**spec.task.container.labels, PROJECT_LABEL: self._stack})
@@ -176,7 +174,7 @@ class _Converter:
         image = service.image or image_name(self._stack, name)
         if not IMAGE.fullmatch(image):
             self._report.error(
-                f'"{image}" is not the name of an image: write [registry/]name[:tag][@digest] in small letters',
+                f'"{image}" is not a valid image name: use [registry/]name[:tag][@digest] in lowercase',
                 *self._at(name, "image"),
             )
         extra = service.pyswarm or model.Pyswarm()
@@ -235,8 +233,8 @@ class _Converter:
     def _restart(
         self, name: str, service: model.Service, deploy: model.Deploy, mode: ServiceMode, extra: model.Pyswarm
     ) -> RestartPolicy:
-        """deploy.restart_policy, else `restart`, else Swarm's default; a one-shot that others wait for
-        and every job must not run again after it succeeded."""
+        """Return the restart policy: `deploy.restart_policy`, else `restart`, else Swarm's default. Jobs, and one-shot
+        services that others wait for, must not run again after they succeed."""
         job = mode.kind.endswith("-job")
         once = job or name in self._awaited
         said = deploy.restart_policy
@@ -244,7 +242,7 @@ class _Converter:
             condition = _CONDITIONS.get(said.condition, said.condition) or ("on-failure" if once else "any")
             if job and condition == "any":
                 self._report.warn(
-                    'a job is not restarted after success: "any" counts as on-failure',
+                    'a job is not restarted after success: "any" is treated as on-failure',
                     *self._at(name, "deploy", "restart_policy", "condition"),
                 )
                 condition = "on-failure"
@@ -331,7 +329,8 @@ class _Converter:
         )
 
     def _namespace(self, name: str, key: str, value: str) -> str:
-        """A namespace by the full name of the service that it is shared with: both run on one node."""
+        """Resolve a shared namespace to the full name of the service that owns it. Both services then run on one
+        node."""
         kind, _, other = value.partition(":")
         if kind not in ("service", "container"):
             return value
@@ -339,13 +338,13 @@ class _Converter:
             other = self._service_of(other)
         if other not in self._services:
             self._report.error(
-                f'"{value}" is no container of this file: name a service of it as "service:NAME"',
+                f'"{value}" is not a container of this file: refer to one of its services as "service:NAME"',
                 *self._at(name, key),
             )
         return f"service:{self._full(other)}"
 
     def _service_of(self, container: str) -> str:
-        """The service whose container has this name, "" when it is none of the file's."""
+        """Return the service whose container has this name, or "" if it is not in this file."""
         names = (
             name
             for name, service in self._services.items()
@@ -361,13 +360,13 @@ class _Converter:
             return self._namespace(name, "network_mode", mode)
         if mode not in ("", "bridge", "default"):
             self._report.warn(
-                f'network mode "{mode}" is not known: the stack\'s default network is used',
+                f'unknown network mode "{mode}": the stack\'s default network is used',
                 *self._at(name, "network_mode"),
             )
         return ""
 
     def _networks_of(self, name: str) -> dict[str, model.ServiceNetwork | None]:
-        """The networks that a service is on by itself."""
+        """Return the networks that a service attaches to itself, rather than through a shared namespace."""
         service = self._services[name]
         if service.network_mode in OWN_NETWORKS or service.network_mode.startswith(JOINING):
             return {}
@@ -407,12 +406,13 @@ class _Converter:
     def _with_macs(
         self, name: str, service: model.Service, found: Sequence[NetworkAttachmentSpec]
     ) -> tuple[NetworkAttachmentSpec, ...]:
-        """The service's own `mac_address` is for its network with the highest priority, and for one task."""
+        """Assign the service-level `mac_address` to its highest-priority network. It applies only to a single-task
+        service."""
         if not service.mac_address:
             return tuple(found)
         if not found or not convert_fields.single(service):
             self._report.warn(
-                "ignored: it is for a service of one task on a network of the stack",
+                "ignored: it applies only to a single-task service on one of the stack's networks",
                 *self._at(name, "mac_address"),
             )
             return tuple(found)
@@ -424,13 +424,13 @@ class _Converter:
         ports: list[PortConfig] = []
         if service.ports and service.network_mode.startswith(JOINING):
             self._report.error(
-                f'the service has the network of "{service.network_mode}": publish its ports there',
+                f'the service shares the network of "{service.network_mode}": publish its ports there',
                 *self._at(name, "ports"),
             )
             return ()
         if service.ports and self._own_network(service):
             self._report.warn(
-                '"ports" has no effect: the service has no network of the cluster to publish from',
+                '"ports" has no effect: the service is not on a cluster network',
                 *self._at(name, "ports"),
             )
             return ()
@@ -444,22 +444,24 @@ class _Converter:
                 ports.append(convert_fields.port(port, published))
                 self._claim(name, ports[-1], place, at)
             if len(ports) > MAX_PORTS:
-                self._report.error(f"more than {MAX_PORTS} ports of one service", place, at)
+                self._report.error(f"a service cannot have more than {MAX_PORTS} ports", place, at)
                 break
         return tuple(ports)
 
     def _claim(self, name: str, port: PortConfig, place: str, at: Position) -> None:
-        """An ingress port belongs to one service of the cluster."""
+        """Reserve an ingress port for a service, and report a conflict with another service."""
         if port.publish_mode != "ingress" or not port.published_port:
             return
         key = (port.published_port, port.protocol, port.host_ip)
         first = self._published.setdefault(key, (name, at))
         if first[1] != at and first[0] != name:
-            message = f"port {port.published_port}/{port.protocol} is published by service {first[0]} too"
-            self._report.error(f"{message}: choose another, or mode: host", place, at, (("first", first[1]),))
+            message = f"port {port.published_port}/{port.protocol} is also published by service {first[0]}"
+            self._report.error(
+                f"{message}: choose another port, or use mode: host", place, at, (("first", first[1]),)
+            )
 
     def _own_network(self, service: model.Service) -> str:
-        """`host` or `none` when the service is on no network of the cluster."""
+        """Return `host` or `none` if the service is not on a cluster network, and "" otherwise."""
         if service.network_mode in OWN_NETWORKS:
             return service.network_mode
         external = [self._project.networks[key] for key in service.networks]
@@ -485,7 +487,7 @@ class _Converter:
         return tuple(mounts)
 
     def _borrowed(self, name: str, service: model.Service, seen: frozenset[str]) -> list[Mount]:
-        """The mounts that `volumes_from` adds."""
+        """Return the mounts that `volumes_from` adds."""
         mounts: list[Mount] = []
         for entry in service.volumes_from:
             source, _, access = entry.partition(":")
@@ -568,7 +570,7 @@ class _Converter:
     # ----------------------------------------------------------------------------- other nouns
 
     def _networks(self) -> tuple[tuple[NetworkSpec, ...], tuple[str, ...]]:
-        """The networks that services are on, and those that must exist."""
+        """Return the specs of the networks that services use, and the names of external networks."""
         used = sorted({key for name in self._services for key in self._networks_of(name)})
         made: list[NetworkSpec] = []
         outside: set[str] = set()
@@ -589,7 +591,7 @@ class _Converter:
             self._report.warn(
                 f'driver "{driver}" has no effect: an overlay network reaches every node'
                 + (
-                    ", and is no part of your LAN: name its link in driver_opts, like parent: eth0"
+                    ", and is not part of your LAN: set the host interface in driver_opts, such as parent: eth0"
                     if lan
                     else ""
                 ),
@@ -598,7 +600,7 @@ class _Converter:
             driver = "overlay"
         if network.ipam.driver not in ("", "default"):
             self._report.warn(
-                "has no effect: the managers give out the addresses",
+                "has no effect: the managers allocate the addresses",
                 *self._project.place("networks", key, "ipam", "driver"),
             )
         return NetworkSpec(
@@ -625,7 +627,7 @@ class _Converter:
         )
 
     def _volumes(self) -> tuple[tuple[VolumeSpec, ...], tuple[str, ...]]:
-        """The named volumes that services mount, and those that must exist."""
+        """Return the specs of the named volumes that services mount, and the names of external volumes."""
         used = {
             mount.source
             for service in self._services.values()
@@ -645,7 +647,7 @@ class _Converter:
                 spec_validation.check_volume(
                     key, VolumeSpec(name="each", driver=driver), self._project, self._report
                 )
-                continue  # one for each task: nodes make them by what the mounts say
+                continue  # one volume per task: nodes create them from the mounts
             labels = {**volume.labels, **self._labels}
             made.append(convert_fields.volume(volume.pyswarm, name, labels, driver))
             spec_validation.check_volume(key, made[-1], self._project, self._report)
@@ -666,7 +668,7 @@ class _Converter:
     def _file_objects(
         self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]
     ) -> list[tuple[str, model.FileObject, bytes]]:
-        """Name, definition and data of each secret or config to create, by name."""
+        """Return the name, definition and data of each secret or config to create, sorted by name."""
         limit = MAX_SECRET if kind == "secret" else MAX_CONFIG
         used = self._used(kind)
         found: list[tuple[str, model.FileObject, bytes]] = []
@@ -679,10 +681,10 @@ class _Converter:
                 if key in used:
                     self._report.error(content.missing, path, at)
                 else:
-                    self._report.warn(f"left out, no service uses it: {content.missing}", path, at)
+                    self._report.warn(f"skipped because no service uses it: {content.missing}", path, at)
                 continue
             if len(content.data) > limit:
-                self._report.error(f"holds {len(content.data)} bytes, at most {limit} fit", path, at)
+                self._report.error(f"is {len(content.data)} bytes, above the limit of {limit}", path, at)
             found.append((self._scoped(key, entry.name), entry, content.data))
         return sorted(found, key=lambda item: item[0])
 

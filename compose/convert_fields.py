@@ -1,4 +1,4 @@
-"""The parts of a service's spec that need nothing but the service: model in, spec values out."""
+"""Converts individual attributes of a service's model to spec values, without needing the rest of the project."""
 
 from __future__ import annotations
 
@@ -31,21 +31,21 @@ from pyswarm.validation import capabilities
 
 
 def count(service: model.Service) -> int:
-    """How many tasks a service asks for."""
+    """Return the number of tasks that a service requests."""
     said = service.deploy.replicas if service.deploy is not None else None
     return next((each for each in (said, service.scale) if each is not None), 1)
 
 
 def single(service: model.Service) -> bool:
-    """Whether a service has at most one task at a time."""
+    """Return whether a service has at most one task at a time."""
     return count(service) <= 1 and not (
         service.deploy is not None and service.deploy.mode.startswith("global")
     )
 
 
 def published(text: str) -> range:
-    """The ports that `published` stands for; 0 for one that the managers choose. Every port of a range
-    leads to the same container port, as `docker stack deploy` has it."""
+    """Return the ports that `published` stands for, where 0 lets the managers choose. As in `docker stack deploy`,
+    every port of a range forwards to the same container port."""
     first, _, last = text.partition("-")
     return range(int(first or "0"), int(last or first or "0") + 1)
 
@@ -63,7 +63,8 @@ def port(port: model.Port, published: int) -> PortConfig:
 
 
 def compose_restart(restart: str, once: bool, job: bool) -> RestartPolicy:
-    """Compose's `restart` as a policy. Nothing said: any, and on-failure for what is to run once."""
+    """Convert Compose's `restart` to a policy. The default is `any`, or `on-failure` for a service that should run
+    once."""
     name, _, attempts = restart.partition(":")
     if name == "no":
         return RestartPolicy(condition="none")
@@ -78,7 +79,7 @@ def placement(service: model.Service, deploy: model.Deploy, extra: model.Pyswarm
     platforms: tuple[Platform, ...] = ()
     if service.platform:
         system, _, rest = service.platform.partition("/")
-        architecture = rest.partition("/")[0]  # nodes tell of no variant: `v8` of `linux/arm64/v8`
+        architecture = rest.partition("/")[0]  # nodes report no variant, such as `v8` in `linux/arm64/v8`
         platforms = (Platform(os=system, architecture=architecture),)
     return Placement(
         constraints=tuple(deploy.placement.constraints),
@@ -142,7 +143,7 @@ def _rates(limits: Sequence[model.BlkioLimit]) -> tuple[BlkioDevice, ...]:
 
 
 def _swap(total: int, memory: int) -> int | None:
-    """Swap on top of memory: `memswap_limit` is the sum of both."""
+    """Return the swap allowed on top of memory. `memswap_limit` is the sum of both."""
     if total == 0:
         return None
     return -1 if total < 0 else max(total - memory, 0)
@@ -223,7 +224,7 @@ capability = capabilities.spelled
 
 
 def security(options: Sequence[str]) -> tuple[bool, tuple[str, ...]]:
-    """Whether no-new-privileges is asked for, and the other options."""
+    """Split security options into the no-new-privileges flag and the remaining options."""
     flag = False
     rest: list[str] = []
     for option in options:

@@ -1,4 +1,4 @@
-"""What a deploy of a stack asks of the managers, and what they say to it before anything changes."""
+"""Builds a stack's deploy request, and has the managers validate and plan it before anything changes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
 
 
 class Managers(Protocol):
-    """Those who are asked: `pyswarm.client.Client`."""
+    """The part of `pyswarm.client.Client` that this module uses."""
 
     async def deploy(self, request: DeployRequest) -> DeployResponse: ...
     async def services(self, filters: Sequence[tuple[str, str]] = ()) -> tuple[Service, ...]: ...
@@ -28,13 +28,13 @@ class Managers(Protocol):
 
 
 def specs_of(project: Project, stack: str) -> StackSpecs:
-    """What the stack is to be. Raises ComposeErrors."""
+    """Return the stack's specs, with tagged images. Raises ComposeErrors."""
     specs = convert_stack(project, stack)
     return replace(specs, services=tuple(map(with_tag, specs.services)))
 
 
 def with_tag(spec: ServiceSpec) -> ServiceSpec:
-    """With docker's default tag, so that the image can be told from its pinned form."""
+    """Add Docker's default tag to the image, so that it can be compared with its pinned form."""
     return with_container(spec, image=tagged(spec.task.container.image))
 
 
@@ -52,8 +52,8 @@ def request_of(specs: StackSpecs, *, prune: bool = False, resolve_image: str = "
 
 
 async def check(managers: Managers, request: DeployRequest, volumes: Sequence[str]) -> None:
-    """Ask the managers whether the whole is valid, and the external `volumes` are there. Raises Invalid with all that
-    is wrong."""
+    """Have the managers validate the request, and check that the external `volumes` exist. Raises Invalid with all
+    problems."""
     there = {each.spec.name for each in await managers.volumes()} if volumes else set[str]()
     problems = [
         f"volume {name} is external and does not exist: create it with `pyswarm volume create {name}`"
@@ -72,19 +72,19 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
 class Planned:
     plan: StackPlan
     warnings: tuple[str, ...] = ()
-    """What the managers have to say to it."""
+    """The managers' warnings about the deploy."""
     refused: str = ""
-    """Why they would refuse the deploy: the plan shows what is meant all the same."""
+    """The reason why the managers would refuse the deploy. The plan still shows the intended changes."""
 
 
 Planner = Callable[[StackSpecs, StackState, bool, Versions], Awaitable[StackPlan]]
-"""`plan_stack`, somewhere else."""
+"""A function that runs `plan_stack` elsewhere, such as in another process."""
 
 
 async def planned(
     managers: Managers, specs: StackSpecs, prune: bool, planner: Planner | None = None
 ) -> Planned:
-    """What the deploy would change. Raises Invalid for services that wait for each other."""
+    """Plan what the deploy would change. Raises Invalid for a dependency cycle."""
     versions: Versions = {}
     warnings: tuple[str, ...] = ()
     refused = ""
@@ -106,7 +106,7 @@ async def planned(
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:
-    """Ids of the services that a deploy is done with when they have converged: those that it did not change too."""
+    """Return the ids of the services that must converge for the deploy to finish, including unchanged ones."""
     found = [
         each for each in answer.actions if each.kind == "service" and each.action != "remove" and each.id
     ]

@@ -1,9 +1,8 @@
-"""`.env` and `env_file`: the grammar that Compose reads environment files by.
+"""Parses `.env` and `env_file` files with Compose's grammar.
 
-`NAME=value` or `NAME: value`, `export` in front allowed; a bare `NAME` takes the value of the environment
-around. Unquoted values end at the line's end or at ` #`; single quotes are literal; double quotes
-know the shell's escapes; unquoted and double-quoted values have their variables filled in.
-"""
+A line is `NAME=value` or `NAME: value`, optionally preceded by `export`. A bare `NAME` takes its value from the
+surrounding environment. Unquoted values end at the end of the line or at ` #`. Single quotes are literal, and double
+quotes support the shell's escapes. Variables are interpolated in unquoted and double-quoted values."""
 
 from __future__ import annotations
 
@@ -21,12 +20,12 @@ _ESCAPES = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v
 
 
 def nothing(_name: str) -> str | None:
-    """A lookup that knows no variable."""
+    """Look up a variable in an empty environment."""
     return None
 
 
 class _Environment(Mapping[str, str]):
-    """The variables a value may use: those around first, then those above it in the file."""
+    """The variables available to a value: first the surrounding environment, then those defined earlier in the file."""
 
     def __init__(self, lookup: Lookup, above: Mapping[str, str]) -> None:
         self._lookup = lookup
@@ -44,13 +43,14 @@ class _Environment(Mapping[str, str]):
 
 
 def parse(source: Source, lookup: Lookup = nothing, above: Mapping[str, str] | None = None) -> dict[str, str]:
-    """The variables of an environment file. `lookup` is the environment around it, which wins in
-    expansions; `above` holds those of files read before. Raises ComposeErrors with the line."""
+    """Parse an environment file. `lookup` is the surrounding environment, which takes precedence in interpolation;
+    `above` holds the variables of earlier files. Raises ComposeErrors with the line number."""
     return _Parser(source, lookup, above or {}).parse()
 
 
 def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
-    """`format: raw`: each line is NAME=value as it stands, without quotes, comments behind or variables."""
+    """Parse a file with `format: raw`: each line is a literal NAME=value, without quoting, trailing comments or
+    interpolation."""
     found: dict[str, str] = {}
     for number, line in enumerate(source.text.split("\n"), 1):
         line = line.rstrip("\r").lstrip()
@@ -58,7 +58,7 @@ def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
             continue
         name, equals, value = line.partition("=")
         if not name or any(char.isspace() for char in name):
-            raise _error(source, number, f'variable name "{name}" is empty or holds white space')
+            raise _error(source, number, f'variable name "{name}" is empty or contains whitespace')
         if equals:
             if _NO_TEXT.search(name + value):
                 raise _no_text(source, number, name)
@@ -69,7 +69,7 @@ def parse_raw(source: Source, lookup: Lookup = nothing) -> dict[str, str]:
 
 
 _NO_TEXT = re.compile("[\udc80-\udcff]")
-"""What is left of bytes that are not UTF-8."""
+"""Matches the surrogates that stand for bytes which are not valid UTF-8."""
 
 
 def _no_text(source: Source, line: int, name: str) -> ComposeErrors:
@@ -110,7 +110,7 @@ class _Parser:
         return self._text.count("\n", 0, at) + 1
 
     def _to_statement(self) -> bool:
-        """Skip blank lines and comments; False at the end of the file."""
+        """Skip blank lines and comments. Returns False at the end of the file."""
         text = self._text
         while self._at < len(text):
             if text[self._at].isspace():
@@ -123,7 +123,7 @@ class _Parser:
         return False
 
     def _name(self) -> tuple[str, bool]:
-        """The name of the statement, and whether it stands alone on its line."""
+        """Parse the statement's name, and return it with whether it is a bare name without a value."""
         text = self._text
         export = _EXPORT.match(text, self._at)
         if export is not None:
@@ -142,7 +142,9 @@ class _Parser:
         name = text[start:end].rstrip()
         if " " in name:
             raise _error(
-                self._source, self._line(self._at), f'variable name "{name}" holds a space: write NAME=value'
+                self._source,
+                self._line(self._at),
+                f'variable name "{name}" contains a space: write NAME=value',
             )
         alone = end >= len(text) or text[end] == "\n"
         self._at = min(end + 1, len(text))

@@ -1,4 +1,4 @@
-"""What goes wrong in a Compose file, and where: positions, problems, and the error that carries them all."""
+"""Errors in Compose files: positions, problems, and the exception that carries them all."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pyswarm.errors import Invalid
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Source:
-    """One file that was read: the name to show and its lines, for excerpts."""
+    """A file that was read: its display name, and its text for excerpts."""
 
     name: str
     text: str = field(default="", repr=False)
@@ -20,13 +20,13 @@ class Source:
     """Absolute directory of the file; "" for standard input."""
 
     def line(self, number: int) -> str:
-        """Line `number` (from 1) without its end, or "" when there is none."""
+        """Return line `number` (counting from 1) without its line ending, or "" if there is no such line."""
         lines = self.text.splitlines()
         return lines[number - 1] if 0 < number <= len(lines) else ""
 
 
 class Position(NamedTuple):
-    """A place in a file. Lines and columns count from 1; 0 means the file as a whole."""
+    """A position in a file. Lines and columns count from 1; 0 means the whole file."""
 
     source: Source
     line: int = 0
@@ -43,14 +43,14 @@ NOWHERE = Position(Source("<none>"))
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One mistake or warning. `str()` is `file:line:col: path: message`."""
+    """One error or warning. `str()` gives `file:line:col: path: message`."""
 
     message: str
     path: str = ""
     """Dotted path of the value: `services.web.ports[0]`; "" for the file as a whole."""
     position: Position = field(default=NOWHERE)
     related: tuple[tuple[str, Position], ...] = ()
-    """Other places that matter, each with what it is: ("extended here", position)."""
+    """Other relevant positions, each with a label: ("extended here", position)."""
 
     def __str__(self) -> str:
         place = f"{self.path}: " if self.path else ""
@@ -60,7 +60,7 @@ class Problem:
         return f"{self.position}: {place}{self.message}{notes}"
 
     def excerpt(self) -> str:
-        """The offending line with a caret below, or "" when the place has no line."""
+        """Return the offending line with a caret below it, or "" if the position has no line."""
         position = self.position
         line = position.source.line(position.line)
         if not line:
@@ -71,14 +71,14 @@ class Problem:
 
 
 class ComposeErrors(Invalid):
-    """Everything that is wrong with a project's files, in the order of the files."""
+    """All errors in a project's files, in file order."""
 
     def __init__(self, problems: Iterable[Problem]) -> None:
         self.problems: tuple[Problem, ...] = tuple(problems)
         super().__init__("\n".join(str(problem) for problem in self.problems))
 
     def pretty(self) -> str:
-        """All problems, each with the line it is about and a caret."""
+        """Format all problems, each with its source line and a caret."""
         parts: list[str] = []
         for problem in self.problems:
             parts.append(str(problem))
@@ -89,24 +89,24 @@ class ComposeErrors(Invalid):
 
 
 def refusal(message: str, position: Position = NOWHERE) -> ComposeErrors:
-    """The error for one mistake after which nothing can go on."""
+    """Return the exception for a single error after which loading cannot continue."""
     return ComposeErrors([Problem(message, "", position)])
 
 
 MOST_PROBLEMS = 200
-"""A file that is all wrong is cut off here: nobody reads more, and hostile input must not make us."""
+"""Maximum number of problems reported. Nobody reads more, and hostile input must not cause unbounded work."""
 
 
 class Report:
-    """Collects problems and warnings while the passes go on."""
+    """Collects errors and warnings across the loader's passes."""
 
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self.warnings: list[Problem] = []
         self.templates = False
-        """Whether variables were left in place: values that hold one may be anything yet."""
+        """Whether variables were left uninterpolated, so that values containing one cannot be validated yet."""
         self.passed_over = 0
-        """How many of the problems left all else as it is meant: unknown keys."""
+        """Number of problems that do not affect the rest of the file, namely unknown keys."""
         self._seen: set[tuple[str, Position, str]] = set()
         self._lost: set[Position] = set()
 
@@ -117,7 +117,7 @@ class Report:
         position: Position = NOWHERE,
         related: tuple[tuple[str, Position], ...] = (),
     ) -> None:
-        """Note a mistake; the same mistake at the same place counts once."""
+        """Record an error. The same error at the same position counts once."""
         key = (message, position, path)
         if key in self._seen or position in self._lost or len(self.problems) >= MOST_PROBLEMS:
             return
@@ -125,18 +125,18 @@ class Report:
         self.problems.append(Problem(message, path, position, related))
 
     def lose(self, message: str, path: str, position: Position) -> None:
-        """Note a mistake that leaves no value: what follows from that at its place is left unsaid."""
+        """Record an error that leaves no value, and suppress follow-up errors at its position."""
         self.error(message, path, position)
         self._lost.add(position)
 
     def pass_over(self, message: str, path: str, position: Position) -> None:
-        """Note a mistake without which the rest can be taken as it stands."""
+        """Record an error that does not affect the rest of the file."""
         before = len(self.problems)
         self.error(message, path, position)
         self.passed_over += len(self.problems) - before
 
     def warn(self, message: str, path: str = "", position: Position = NOWHERE) -> None:
-        """Note something valid that a person should know."""
+        """Record a warning about something that is valid but that the user should know."""
         key = (message, position, path)
         if key in self._seen or len(self.warnings) >= MOST_PROBLEMS:
             return
@@ -145,22 +145,22 @@ class Report:
 
     @property
     def full(self) -> bool:
-        """Whether further mistakes are no longer noted: no need to look for near misses then."""
+        """Return whether the error limit is reached, in which case suggestions need not be computed."""
         return len(self.problems) >= MOST_PROBLEMS
 
     def mistaken(self, depth: int) -> frozenset[str]:
-        """The first `depth` steps of each path that has a mistake: what follows from it there is better
-        left unsaid."""
+        """Return the first `depth` components of each path that has an error, so that callers can skip follow-up errors
+        there."""
         return frozenset(".".join(problem.path.split(".")[:depth]) for problem in self.problems)
 
     def check(self) -> None:
-        """Raise `ComposeErrors` if any mistake was noted: file by file, each from top to bottom."""
+        """Raise `ComposeErrors` if any error was recorded, ordered by file and line."""
         if self.problems:
             raise ComposeErrors(in_order(self.problems))
 
 
 def in_order(problems: Sequence[Problem]) -> list[Problem]:
-    """Problems by file, in the order in which the files first turn up, then by line and column."""
+    """Sort problems by file (in order of first appearance), then by line and column."""
     files: dict[str, int] = {}
     for problem in problems:
         files.setdefault(problem.position.source.name, len(files))
@@ -174,7 +174,7 @@ def in_order(problems: Sequence[Problem]) -> list[Problem]:
 
 @functools.lru_cache(maxsize=1024)
 def near_miss(word: str, known: tuple[str, ...]) -> str:
-    """` (did you mean "environment"?)` for the nearest known word, or "" when none is near."""
+    """Return ` (did you mean "environment"?)` for the closest known word, or "" if none is close."""
     from difflib import get_close_matches  # only a file with mistakes pays for it
 
     matches = get_close_matches(word, known, n=1, cutoff=0.6)

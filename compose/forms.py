@@ -1,4 +1,4 @@
-"""Values that may be written in several ways, as shapes: names or a mapping, a short syntax or the long one."""
+"""Shapes for values with several notations, such as a list of names or a mapping, or a short and a long syntax."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ TARGET_PORT = Custom("a port number", read_target_port, Int())
 
 
 class Octal(Shape[int]):
-    """A file mode; canonical: its octal digits."""
+    """A file mode. The canonical form is its octal digits."""
 
     expected = "a file mode such as 0440"
 
@@ -70,7 +70,7 @@ class Octal(Shape[int]):
 
 
 def _number_mode(node: Node, path: str, report: Report) -> Node:
-    """tmpfs mode: canonical is the number, as Compose prints it."""
+    """Read a tmpfs mode. The canonical form is the number, as Compose prints it."""
     done = read_mode(node, path, report)
     return done.replaced(int(done.value, 8)) if isinstance(done.value, str) and done is not node else done
 
@@ -79,10 +79,9 @@ NUMBER_MODE = Custom("a file mode", _number_mode, Int())
 
 
 def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) -> Shape[dict[str, A]]:
-    """A list of names or a mapping from names to settings; canonical: the mapping.
+    """Return the shape of a list of names or a mapping from names to settings. The canonical form is the mapping.
 
-    `default` is what a listed name stands for (None: a null).
-    """
+    `default` holds the settings of a listed name (None for null)."""
     long = MapOf(item, NAME, NAME_WHAT)
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -108,7 +107,7 @@ def named_list(item: Shape[A], default: Mapping[str, object] | None, what: str) 
 
 
 def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
-    """A mapping whose missing keys get values."""
+    """Return the shape of a mapping whose missing keys get these defaults."""
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = fields.read(node, path, report)
@@ -121,14 +120,14 @@ def with_defaults(fields: Shape[A], defaults: Mapping[str, object]) -> Shape[A]:
 
 
 def _lift_ports(ports: list[dict[str, str | int]], at: Node) -> list[Node]:
-    """Ports as nodes; what a range's ports have in common is shared."""
+    """Convert ports to nodes, sharing the values that the ports of a range have in common."""
     known = {value: lift(value, at) for value in ports[0].values()}
     entries = ({key: known.get(value) or lift(value, at) for key, value in port.items()} for port in ports)
     return [Node(each, at.pos, via=at.via) for each in entries]
 
 
 def ports(port: Shape[A]) -> Shape[list[A]]:
-    """A list of ports; one entry of the short syntax may stand for many."""
+    """Return the shape of a port list, in which one short-syntax entry may expand to many ports."""
     long = with_defaults(port, {"mode": "ingress", "protocol": "tcp"})
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -144,7 +143,7 @@ def ports(port: Shape[A]) -> Shape[list[A]]:
                 try:
                     found.extend(_lift_ports(parse_port(str(value)), item))
                     if len(found) > MAX_PORTS:
-                        raise ShortSyntaxError(f"more than {MAX_PORTS} ports of one service")
+                        raise ShortSyntaxError(f"a service cannot have more than {MAX_PORTS} ports")
                 except ShortSyntaxError as error:
                     wrong_value(str(error), item, place, report)
                     if report.templates:
@@ -157,11 +156,11 @@ def ports(port: Shape[A]) -> Shape[list[A]]:
 
 
 _KINDS = ("bind", "tmpfs", "volume", "image")
-"""Types of mounts that have settings of their own, under their name."""
+"""Mount types that have their own settings, under a key of the same name."""
 
 
 def mounts(mount: Shape[A]) -> Shape[list[A]]:
-    """Settings that belong to another type than the mount's are reported."""
+    """Return the shape of a mount list. It warns about settings that belong to a different mount type."""
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = mount.read(node, path, report)
@@ -186,7 +185,8 @@ def devices(device: Shape[A]) -> Shape[list[A]]:
 
 
 def file_mounts(fields: Shape[A], directory: str = "") -> Shape[list[A]]:
-    """Secrets or configs of a service; `directory` is where the target is by default ("" says nothing)."""
+    """Return the shape of a service's secrets or configs. `directory` is the default directory of the target ("" for no
+    default)."""
 
     def finish(node: Node) -> Node:
         source = node.get("source")
@@ -217,7 +217,7 @@ def device_request(fields: Shape[A]) -> Shape[A]:
         done = fields.read(node, path, report)
         entries = mapping(done)
         if "count" in entries and "device_ids" in entries:
-            report.error('"count" and "device_ids" exclude each other', path, done.key_position("count"))
+            report.error('"count" and "device_ids" cannot be used together', path, done.key_position("count"))
         elif isinstance(done.value, dict) and "count" not in entries and "device_ids" not in entries:
             return done.having({"count": Node(-1, done.pos)})
         return done
@@ -239,7 +239,7 @@ def gpus(request: Shape[A]) -> Shape[list[A]]:
 
 
 def env_files(file: Shape[A]) -> Shape[list[A]]:
-    """Environment files as a list of mappings."""
+    """Return the shape of `env_file`, whose canonical form is a list of mappings."""
     long = with_defaults(file, {"required": True})
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -261,7 +261,7 @@ def env_files(file: Shape[A]) -> Shape[list[A]]:
 
 
 def _read_ssh(node: Node, path: str, report: Report) -> Node:
-    """SSH agents and keys as a list of `id` or `id=path`."""
+    """Read SSH agents and keys into a list of `id` or `id=path`."""
     value = node.value
     if isinstance(value, dict):
         read = MapOrList(None).read(node, path, report)
@@ -277,7 +277,7 @@ SSH = Custom("a list or a mapping", _read_ssh, ANY_STRINGS)
 
 
 def short_or(expected: str, key: str, fields: Shape[A]) -> Shape[A]:
-    """A mapping, or a string in place of its `key`."""
+    """Return the shape of a mapping that may be abbreviated to the string value of its `key`."""
 
     def short(node: Node, _text: str, _path: str, _report: Report) -> Node:
         return Node({key: node}, node.pos, {key: node.pos}, node.tag)
@@ -302,7 +302,7 @@ PROVIDER_OPTIONS = Custom("a mapping", _provider_options, MapOf(ANY_STRINGS))
 
 
 def _read_dns(node: Node, path: str, report: Report) -> Node:
-    """Name servers; empty ones, from variables that are not set, do not count."""
+    """Read name servers, dropping empty entries, which come from unset variables."""
     done = WORD_OR_LIST.read(node, path, report)
     if not isinstance(done.value, list):
         return done
@@ -323,7 +323,7 @@ RESTART = Custom("a string", _read_restart, TEXT)
 
 
 def _fraction(node: Node, path: str, report: Report) -> Node:
-    """A part of the whole: 0.7 or "70%"."""
+    """Read a fraction, written as 0.7 or "70%"."""
     if isinstance(node.value, str) and re.fullmatch(r"\d{1,4}(\.\d+)?%", node.value):
         return node.replaced(float(node.value[:-1]) / 100)
     return Float(low=0).read(node, path, report)
@@ -333,7 +333,7 @@ FRACTION = Custom('a fraction such as 0.7 or "70%"', _fraction, Float())
 
 
 def external(open_ended: bool = False) -> Shape[bool]:
-    """`external: {name: x}` is the old form."""
+    """Return the shape of `external`: a boolean, or the legacy form `{name: x}`."""
     old = Obj[Any]({"name": TEXT}, open_ended=open_ended)
 
     def read(node: Node, path: str, report: Report) -> Node:
@@ -343,7 +343,8 @@ def external(open_ended: bool = False) -> Shape[bool]:
 
 
 def maybe_external(fields: Shape[A], kind: str) -> Shape[A]:
-    """A network, volume, secret or config. `external: {name: x}`, the old form, becomes two keys."""
+    """Return the shape of a network, volume, secret or config. The legacy `external: {name: x}` is split into two
+    keys."""
 
     def read(node: Node, path: str, report: Report) -> Node:
         done = fields.read(node, path, report)
@@ -353,7 +354,7 @@ def maybe_external(fields: Shape[A], kind: str) -> Shape[A]:
             return done
         if isinstance(external.value, dict):
             report.warn(
-                f'"external.name" is deprecated: write "name" beside "external: true" for the {kind}',
+                f'"external.name" is deprecated: use "name" together with "external: true" for the {kind}',
                 path,
                 external.pos,
             )

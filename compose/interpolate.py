@@ -1,9 +1,8 @@
-"""Variables in values: `$NAME`, `${NAME}` and all of the Compose Specification's operators, nested.
+"""Variable interpolation: `$NAME`, `${NAME}` and all operators of the Compose Specification, which can be nested.
 
-`${A:-x}` unset or empty, `${A-x}` unset; `${A:?x}` and `${A?x}` demand a value; `${A:+x}` and `${A+x}`
-replace one; `$$` is a dollar sign, and so is a `$` before anything that cannot start a name. What stands
-behind an operator may hold variables itself.
-"""
+`${A:-x}` uses x if A is unset or empty, and `${A-x}` only if it is unset. `${A:?x}` and `${A?x}` require a value;
+`${A:+x}` and `${A+x}` replace one. `$$` is a literal dollar sign, as is a `$` before anything that cannot start a name.
+An operator's operand may itself contain variables."""
 
 from __future__ import annotations
 
@@ -21,12 +20,12 @@ _OPERATORS = (":-", ":?", ":+", "-", "?", "+")
 
 
 class TemplateError(Exception):
-    """A template that cannot be filled in. `str()` says why."""
+    """A template that cannot be interpolated. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Variable:
-    """A variable that a file uses: what `compose config --variables` lists."""
+    """A variable that a file uses, as listed by `compose config --variables`."""
 
     name: str
     required: bool = False
@@ -35,7 +34,7 @@ class Variable:
 
 
 class Substitution:
-    """Fills templates from an environment and remembers which variables had no value."""
+    """Interpolates templates from an environment, and records which variables were unset."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self.environment = environment
@@ -43,7 +42,7 @@ class Substitution:
         self.used: list[str] = []
 
     def fill(self, template: str, depth: int = 0) -> str:
-        """`template` with its variables replaced. Raises TemplateError."""
+        """Return `template` with its variables replaced. Raises TemplateError."""
         if depth > MAX_NESTING:
             raise TemplateError(f"variables are nested more than {MAX_NESTING} deep")
         parts: list[str] = []
@@ -56,7 +55,7 @@ class Substitution:
         return "".join(parts)
 
     def _one(self, template: str, dollar: int, depth: int) -> tuple[str, int]:
-        """The text for what starts at `dollar`, and where to go on."""
+        """Return the replacement for the expression at `dollar`, and the index at which to continue."""
         following = template[dollar + 1 : dollar + 2]
         if following == "$":
             return "$", dollar + 2
@@ -106,7 +105,7 @@ def _malformed(template: str, first: str = "") -> TemplateError:
 
 
 def closing_brace(template: str, dollar: int) -> int:
-    """Index of the `}` that ends the `${` at `dollar`, or -1."""
+    """Return the index of the `}` that closes the `${` at `dollar`, or -1."""
     open_braces = 0
     for brace in _BRACE.finditer(template, dollar):
         open_braces += 1 if brace.group() == "${" else -1
@@ -116,7 +115,7 @@ def closing_brace(template: str, dollar: int) -> int:
 
 
 def split_braced(body: str) -> tuple[str, str, str]:
-    """Name, operator and operand of what stands between the braces; the name is "" when malformed."""
+    """Split the text between the braces into name, operator and operand. The name is "" if it is malformed."""
     name = _NAME.match(body)
     if name is None:
         return "", "", ""
@@ -130,10 +129,9 @@ def split_braced(body: str) -> tuple[str, str, str]:
 
 
 def interpolate(node: Node, environment: Mapping[str, str], report: Report, path: str = "") -> Node:
-    """The tree with the variables of every string value filled in; keys are left alone.
+    """Return the tree with variables interpolated in every string value. Keys are not interpolated.
 
-    Mistakes go to `report`, and so does each variable without a value, once.
-    """
+    Errors go to `report`, as does one warning for each unset variable."""
     return _Interpolation(environment, report).walk(node, path)
 
 
@@ -177,7 +175,7 @@ class _Interpolation:
 
 
 def variables(node: Node) -> list[Variable]:
-    """Every variable that the tree's values use, in order of first use."""
+    """Return every variable that the tree's values use, in order of first use."""
     found: dict[str, Variable] = {}
     pending = [node]
     while pending:

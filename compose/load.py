@@ -1,10 +1,9 @@
-"""From files to a project: reads what it must and runs the passes in their order.
+"""Loads a project from its files by running the loader's passes in order.
 
-For each file: read (`compose.read`), fill in variables (`interpolate`), check and expand (`schema`),
-resolve paths (`paths`), `extends`, `include`. Then over all files: merge (`merge`), environment files,
-profiles, defaults (`normalize`), consistency (`check`), typed values (`model`). Every pass but the reading of
-files is pure, and all of them report into one `Report`, so that a person sees every mistake at once.
-"""
+For each file: parse (`compose.read`), interpolate variables (`interpolate`), validate and expand (`schema`), resolve
+paths (`paths`), then `extends` and `include`. Across all files: merge (`merge`), environment files, profiles, defaults
+(`normalize`), consistency (`check`) and typed values (`model`). Every pass is pure except for reading files. All report
+to one `Report`, so that the user sees every error at once."""
 
 from __future__ import annotations
 
@@ -35,21 +34,22 @@ from compose.tree import Node, below, child_path, mapping, plain, sequence
 from compose.typed import Typed
 
 MAX_FILES = 200
-"""Files that one project may read, included and extended ones together."""
+"""Maximum number of files in one project, counting included and extended ones."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Passes:
-    """Passes that may be left out, for `compose config`."""
+    """The passes that `compose config` can skip."""
 
     paths: bool = True
-    """Make paths absolute; else those of the project's own files stay, others are relative to its directory."""
+    """Make paths absolute. If false, paths in the project's own files are unchanged and others are relative to its
+    directory."""
     env_files: bool = True
-    """Read the services' `env_file` and `label_file`; else the files stay named and unread."""
+    """Read the services' `env_file` and `label_file`. If false, the attributes are kept and the files are not read."""
     defaults: bool = True
-    """Spell out what Compose takes for granted."""
+    """Fill in Compose's implicit defaults."""
     consistency: bool = True
-    """Check that what is used is defined and nothing contradicts."""
+    """Check that everything referenced is defined and that no settings contradict each other."""
 
 
 ALL_PASSES = Passes()
@@ -70,14 +70,13 @@ def load_project(
     disk: Files = DISK,
     use: Callable[[Project], object] | None = None,
 ) -> Project:
-    """Load the project that `files` describe, later ones over earlier ones; "-" is standard input.
+    """Load the project that `files` describe. Later files override earlier ones, and "-" is standard input.
 
-    `environ` is the process's environment, `disk` what all files are read from. `profiles` defaults to
-    `COMPOSE_PROFILES`. With `strict`, warnings are errors. `use` is what the caller does with the project next: where
-    unknown keys are all that is wrong it is tried all the same, so that its problems are told in the same go.
-    Raises `compose.errors.ComposeErrors` with every problem that was found.
-    """
-    with _uncollected():
+    `environ` is the process's environment, and `disk` is where all files are read from. `profiles` defaults to
+    `COMPOSE_PROFILES`. With `strict`, warnings are errors. `use` is the caller's next step with the project: if unknown
+    keys are the only errors, it is run anyway, so that its problems are reported together with them. Raises
+    `compose.errors.ComposeErrors` with every problem found."""
+    with _gc_disabled():
         return _Loader(files, project_directory, env_files, environ, stdin, passes, disk).load(
             project_name, profiles, strict, use
         )
@@ -94,9 +93,9 @@ def load_template(
     stdin: Callable[[], str] | None = None,
     passes: Passes = ALL_PASSES,
 ) -> dict[str, object]:
-    """The canonical form with its variables left in place, for `compose config --no-interpolate`: values
-    that hold variables are not checked, files of variables are not read, nothing is looked up."""
-    with _uncollected():
+    """Load the canonical form without interpolating variables, for `compose config --no-interpolate`. Values that
+    contain variables are not validated, env files are not read, and no variable is looked up."""
+    with _gc_disabled():
         loader = _Loader(files, project_directory, env_files, environ, stdin, passes)
         return loader.template(project_name, profiles)
 
@@ -110,19 +109,19 @@ def list_variables(
     environ: Mapping[str, str],
     stdin: Callable[[], str] | None = None,
 ) -> tuple[Variable, ...]:
-    """Every variable that the files use, those that they include and extend too, each with its default and
-    whether it must be set, in order of first use. The files need not be right for that, only readable: raises
-    ComposeErrors for broken YAML."""
-    with _uncollected():
+    """Return every variable used by the files, including included and extended ones, in order of first use, each with
+    its default and whether it is required. The files need not be valid, only parseable: raises ComposeErrors for broken
+    YAML."""
+    with _gc_disabled():
         return _Loader(files, project_directory, env_files, environ, stdin, ALL_PASSES).variables(
             project_name
         )
 
 
 @contextmanager
-def _uncollected() -> Generator[None, None, None]:
-    """No garbage collection meanwhile. Trees have no cycles, and a large file makes a million objects that
-    stay: looking through them again and again takes as long as the loading itself."""
+def _gc_disabled() -> Generator[None, None, None]:
+    """Disable garbage collection during the block. Trees have no cycles, and a large file creates a million long-lived
+    objects; scanning them repeatedly would take as long as the loading itself."""
     was = gc.isenabled()
     gc.disable()
     try:
@@ -137,18 +136,18 @@ def _bad_name(name: str) -> str:
 
 
 def _beneath(service: Node, key: str, entries: Mapping[str, Node]) -> Node:
-    """The service with these entries in a mapping of its own, where that does not say otherwise."""
+    """Return the service with these entries added to its mapping `key`. The service's own entries take precedence."""
     said = service.get(key) or Node({}, service.pos)
     return service.having({key: Node({**entries, **mapping(said)}, said.pos, said.keys)})
 
 
 class _Layer:
-    """What a file's values are seen against: its directory and its variables."""
+    """The context in which a file's values are resolved: its directory and its variables."""
 
     __slots__ = ("directory", "environment", "own")
 
     def __init__(self, directory: str, environment: Mapping[str, str], own: bool = False) -> None:
-        """`own`: the project's own files, neither included nor extended."""
+        """`own` marks the project's own files, as opposed to included or extended ones."""
         self.directory = directory
         self.environment = environment
         self.own = own
@@ -221,7 +220,7 @@ class _Loader:
         return tuple(self._variables.values())
 
     def _merged(self, name: str | None) -> tuple[Node, str]:
-        """All files as one tree, and the project's name."""
+        """Merge all files into one tree, and return it with the project's name."""
         sources = [(path, self._documents(path)) for path in self._files]
         name = self._name(name, [document for _, found in sources for document in found])
         self._environment["COMPOSE_PROJECT_NAME"] = name
@@ -229,19 +228,19 @@ class _Loader:
         root = self._one_of(self._file(each, layer, [path]) for path, found in sources for each in found)
         if root is None:
             place = Position(Source(shown_path(str(Path(self._files[0]).absolute()))))
-            raise refusal("the file is empty: it must hold services", place)
+            raise refusal("the file is empty: it must define services", place)
         here = self._directory if self._passes.paths else "."
         return default_contexts(drop_repeats(settle(root)), here), name
 
     def _one_of(self, trees: Iterable[Node]) -> Node | None:
-        """Each on top of those before it; None where there is none."""
+        """Merge the trees, each over the previous ones. Returns None if there are none."""
         root: Node | None = None
         for tree in trees:
             root = tree if root is None else merge_files(root, tree, self._report)
         return root
 
     def _found(self, path: str) -> str:
-        """Where a path is that a canonical tree names."""
+        """Return the file system location of a path in a canonical tree."""
         return path if self._passes.paths else absolute(path, self._directory, self._home)
 
     def _documents(self, path: str) -> list[Node]:
@@ -261,7 +260,8 @@ class _Loader:
         return found
 
     def _name(self, said: str | None, found: Sequence[Node]) -> str:
-        """The project's name: as told, COMPOSE_PROJECT_NAME, `name:` of the last file, the directory's."""
+        """Return the project's name: the given one, else COMPOSE_PROJECT_NAME, else the last file's `name:`, else the
+        directory's name."""
         said = said or self._environment.get("COMPOSE_PROJECT_NAME")
         if said:
             if not _NAME.match(said):
@@ -281,11 +281,11 @@ class _Loader:
                 return name
         name = project_name(Path(self._directory).name)
         if not name:
-            raise refusal(f"cannot make a project name of {self._directory}: set one with -p")
+            raise refusal(f"cannot derive a project name from {self._directory}: set one with -p")
         return name
 
     def _file(self, document: Node, layer: _Layer, trail: Sequence[str]) -> Node:
-        """One document through its own passes. `trail` holds the files that led here, itself last."""
+        """Run the per-file passes on one document. `trail` lists the files that led here, ending with this one."""
         tree = self._expand(document, layer)
         tree = self._extends(tree, layer, trail[-1])
         return self._include(tree, layer, trail)
@@ -315,8 +315,8 @@ class _Loader:
     def _extended_service(
         self, services: Node, name: str, layer: _Layer, trail: list[tuple[str, str]]
     ) -> Node | None:
-        """A service on top of all that it extends; None when that failed and was reported. Each is made
-        once, whoever extends it."""
+        """Return a service merged over everything that it extends, or None after a reported error. Each service is
+        resolved only once."""
         _, made = self._flat.setdefault(id(services), (services, {}))
         if name not in made:
             made[name] = self._extend(services, name, layer, trail)
@@ -333,7 +333,9 @@ class _Loader:
         if file is not None and file.text():
             path = file.text()
             if is_remote(path):
-                self._report.error(f'"{path}" is remote: fetch it and name the local copy', place, file.pos)
+                self._report.error(
+                    f'"{path}" is remote: download it and refer to the local copy', place, file.pos
+                )
                 return None
             path = self._found(path)
             inner = _Layer(str(Path(path).parent), layer.environment)
@@ -353,7 +355,7 @@ class _Loader:
             )
             return None
         if len(trail) >= 100:
-            self._report.error("extends more than 100 services in a row", place, extends.pos)
+            self._report.error("the chain of extended services is longer than 100", place, extends.pos)
             return None
         base = self._extended_service(siblings, target.text(), inner, [*trail, step])
         if base is None:
@@ -361,7 +363,7 @@ class _Loader:
         return merge_service(base, service, child_path("services", name), self._report).without("extends")
 
     def _extended_file(self, path: str, layer: _Layer, asked: Node, place: str) -> Node | None:
-        """The canonical tree of a file that holds services to extend; read once."""
+        """Return the canonical tree of a file with services to extend. Each file is read only once."""
         key = (path, id(layer.environment))
         if key in self._extended:
             return self._extended[key]
@@ -376,7 +378,7 @@ class _Loader:
         return root
 
     def _read_more(self, path: str, asked: Node, place: str) -> list[Node] | None:
-        """The documents of a file that another one names; None when that failed and was reported."""
+        """Read the documents of a file that another file refers to. Returns None after a reported error."""
         if len(self._read) >= MAX_FILES:
             self._report.error(f"more than {MAX_FILES} files belong to this project", place, asked.pos)
             return None
@@ -409,7 +411,7 @@ class _Loader:
             return None
         for item in paths:
             if is_remote(item.text()):
-                message = f'"{item.text()}" is remote: fetch it and include the local copy'
+                message = f'"{item.text()}" is remote: download it and include the local copy'
                 self._report.error(message, path, item.pos)
                 return None
         files = [absolute(item.text(), layer.directory, self._home) for item in paths]
@@ -434,7 +436,8 @@ class _Loader:
         return root if root is None else default_contexts(root, self._resolver(inner).place("."))
 
     def _included_environment(self, entry: Node, directory: str, layer: _Layer) -> Mapping[str, str] | None:
-        """What the included files are filled in from: this project's variables win over its own."""
+        """Return the variables for interpolating included files. The including project's variables override the
+        include's own."""
         said = [item.text() for item in sequence(entry.get("env_file"))]
         files = [absolute(file, layer.directory, self._home) for file in said if file != "/dev/null"]
         if not said:
@@ -455,7 +458,8 @@ class _Loader:
         return {**found, **layer.environment}
 
     def _import(self, root: Node, included: Node, path: str, entry: Node) -> Node:
-        """Add what was included. The same thing twice is fine; two things of one name are not."""
+        """Add the included definitions to `root`. Identical duplicates are allowed; different definitions with the same
+        name are an error."""
         value = dict(mapping(root))
         for kind, node in mapping(included).items():
             if kind == "name" or kind.startswith("x-"):
@@ -467,7 +471,7 @@ class _Loader:
                 known = entries.get(name)
                 if known is not None and plain(settle(known)) != plain(settle(child)):
                     self._report.error(
-                        f"{kind[:-1]} {name} is defined by what is included too",
+                        f"{kind[:-1]} {name} is also defined in an included file",
                         path,
                         entry.pos,
                         (("here", known.pos), ("and", child.pos)),
@@ -529,7 +533,7 @@ class _Loader:
 
     @contextmanager
     def _reported(self, path: str, file: Node) -> Generator[None, None, None]:
-        """What is wrong with a file of variables is told at its line, or else where it is named."""
+        """Report errors in an env or label file at their own line or, lacking one, where the file is referenced."""
         try:
             yield
         except ComposeErrors as error:
@@ -539,7 +543,7 @@ class _Loader:
                 )
 
     def _profiles(self, root: Node, chosen: Sequence[str]) -> tuple[Node, dict[str, Node]]:
-        """The root with the enabled services, and those that no chosen profile enables."""
+        """Return the root with only the enabled services, and the services that no active profile enables."""
         if not chosen:
             chosen = [part.strip() for part in self._environment.get("COMPOSE_PROFILES", "").split(",")]
         services = root.get("services")
@@ -579,7 +583,7 @@ class _Loader:
         )
 
     def _content(self, node: Node) -> Content:
-        """A secret's or config's bytes. What is missing matters only to whoever deploys it."""
+        """Load the data of a secret or config. Missing data becomes an error only when it is deployed."""
         content, variable, file = node.get("content"), node.get("environment"), node.get("file")
         if content is not None:
             return Content(content.text().encode())

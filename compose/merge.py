@@ -1,8 +1,7 @@
-"""Several files, or a service and what it extends, become one: the specification's rules of merging.
+"""Merges several files, or a service with the one it extends, by the rules of the Compose Specification.
 
-Mappings merge key by key, lists append, everything else is replaced by the later one. The table `RULES`
-holds the exceptions. Both sides are in canonical form. `!reset` removes, `!override` replaces.
-"""
+Mappings merge key by key, lists append, and any other value is replaced by the later one. The table `RULES` holds the
+exceptions. Both sides are in canonical form. `!reset` removes a value, and `!override` replaces it."""
 
 from __future__ import annotations
 
@@ -56,12 +55,12 @@ def _subnet(node: Node) -> object:
 
 
 def replace(_base: Node, over: Node) -> Node:
-    """The later one wins whole."""
+    """Replace the earlier value entirely."""
     return over
 
 
 def unique(key: Key) -> Merge:
-    """Lists append; an entry with the key of an earlier one takes its place."""
+    """Return a rule that appends lists, where an entry replaces an earlier one with the same key."""
 
     def merge(base: Node, over: Node) -> Node:
         return over.replaced(without_repeats([*sequence(base), *sequence(over)], key))
@@ -70,7 +69,7 @@ def unique(key: Key) -> Merge:
 
 
 def without_repeats(items: Sequence[Node], key: Key) -> list[Node]:
-    """The items in order of first appearance, each key's last item counting."""
+    """Deduplicate items by key, keeping each key's first position and last value."""
     found: dict[object, Node] = {}
     for item in items:
         if item.tag != "!reset":
@@ -79,12 +78,12 @@ def without_repeats(items: Sequence[Node], key: Key) -> list[Node]:
 
 
 def append(base: Node, over: Node) -> Node:
-    """Lists append."""
+    """Append the later list to the earlier one."""
     return over.replaced([*sequence(base), *sequence(over)])
 
 
 def _merge_pools(base: Node, over: Node) -> Node:
-    """The later file's address pools count, each on top of the earlier one of its subnet."""
+    """Keep the later file's address pools, each merged over the earlier pool with the same subnet."""
     known = {_subnet(item): mapping(item) for item in sequence(base)}
     merged = [item.replaced({**known.get(_subnet(item), {}), **mapping(item)}) for item in sequence(over)]
     return over.replaced(merged)
@@ -99,7 +98,7 @@ _KEYED: dict[str, Key] = {
     "services.*.configs": _file_target,
     "services.*.env_file": _path,
 }
-"""Lists of mappings, and what an entry is known by."""
+"""Lists of mappings, each with the function that identifies an entry."""
 RULES: dict[str, Merge] = {
     "services.*.command": replace,
     "services.*.entrypoint": replace,
@@ -124,13 +123,13 @@ RULES: dict[str, Merge] = {
     "services.*.security_opt": _BY_VALUE,
     "networks.*.ipam.config": _merge_pools,
 }
-"""Path pattern -> how two values merge. Lists of plain values that are not named here drop repeats."""
+"""Maps a path pattern to its merge rule. Lists of scalars that are not listed here drop duplicates."""
 
 
 _ROOT = Rules(RULES)
 _SERVICE = _ROOT.children["services"].children["*"]
 _EXTENSION = Rules[Merge]({})
-"""Below an `x-` key nothing has a meaning: mappings merge, lists append."""
+"""The rules below an `x-` key, where no path is special: mappings merge and lists append."""
 _EXTENSION.children["*"] = _EXTENSION
 
 
@@ -138,17 +137,17 @@ _EXTENSION.children["*"] = _EXTENSION
 
 
 def merge_files(base: Node, over: Node, report: Report) -> Node:
-    """`over`, a later file, on top of `base`."""
+    """Merge the later file `over` on top of `base`."""
     return _Merger(report).merge(base, over, _ROOT, "")
 
 
 def merge_service(base: Node, over: Node, path: str, report: Report) -> Node:
-    """A service on top of the one it extends."""
+    """Merge a service on top of the one it extends."""
     return _Merger(report).merge(base, over, _SERVICE, path)
 
 
 def _kind(node: Node) -> type:
-    """A mapping, a list or anything else."""
+    """Classify a node as a mapping, a list or a scalar."""
     return type(node.value) if isinstance(node.value, (dict, list)) else str
 
 
@@ -200,7 +199,7 @@ class _Merger:
 
 
 def settle(node: Node) -> Node:
-    """The tree without `!reset` values and without tags: what is left when all files are merged."""
+    """Remove `!reset` values and all tags from the tree, once all files are merged."""
     value = node.value
     if isinstance(value, dict):
         entries = {key: settle(child) for key, child in value.items() if child.tag != "!reset"}
@@ -216,7 +215,7 @@ def settle(node: Node) -> Node:
 
 
 def drop_repeats(root: Node) -> Node:
-    """Within one file too, of two entries with the same key the last counts."""
+    """Deduplicate keyed lists within a single file too: of two entries with the same key, the last wins."""
     for pattern, key in _KEYED.items():
         root = changed(root, pattern, partial(_each_once, key=key))
     return root

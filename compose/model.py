@@ -1,8 +1,7 @@
-"""All that a Compose file may say: each attribute once, as the shape of its value (see `compose.attributes`).
+"""The Compose file model: every attribute, declared once as the shape of its value (see `compose.attributes`).
 
-The tables follow the specification's JSON schema; a test holds the two equal, with the differences listed.
-`x-pyswarm` is what pyswarm adds.
-"""
+The declarations follow the specification's JSON schema. A test checks that they agree, apart from listed differences.
+`x-pyswarm` holds pyswarm's extensions."""
 
 from __future__ import annotations
 
@@ -67,7 +66,8 @@ SPAN = maybe(Duration())
 
 
 class Dependency(Part):
-    """What the long form leaves out is filled in after merging: see `compose.normalize`."""
+    """An entry of `depends_on`. Values that the long form omits are filled in after merging (see
+    `compose.normalize`)."""
 
     condition = need(
         given(Enum("service_started", "service_healthy", "service_completed_successfully"), "service_started")
@@ -186,7 +186,7 @@ class Hook(Part):
 
 
 class PreStart(Hook, open_ended=True):
-    """A container that runs before the service's own: it may say all that a service says of its container."""
+    """A container that runs before the service's own. It accepts all container attributes of a service."""
 
     command = maybe(COMMAND)
     image = TEXT
@@ -393,7 +393,7 @@ class AutoscaleRule(Part, extensions=False):
 
 
 class Pyswarm(Part, extensions=False):
-    """What a cluster adds to a service."""
+    """pyswarm's extensions to a service (`x-pyswarm`)."""
 
     schedule = maybe(short_or("a cron expression or a mapping", "schedule", of(Schedule)))
     """Runs the service as a scheduled job."""
@@ -425,7 +425,7 @@ class VolumeBackup(Part, extensions=False):
 
 
 class PyswarmVolume(Part, extensions=False):
-    """What a cluster adds to a volume."""
+    """pyswarm's extensions to a volume (`x-pyswarm`)."""
 
     per_node = maybe(BOOL)
     """Whether each node has its own volume, instead of one volume with a home node. Default: depends on its use."""
@@ -618,7 +618,7 @@ class ConfigObject(Part):
 
 
 class FileObject(ConfigObject):
-    """A top-level secret; a config is one that says less."""
+    """A top-level secret. It has all attributes of a config, plus a driver."""
 
     driver = TEXT
     driver_opts = OPTIONS

@@ -1,4 +1,5 @@
-"""What a project means without saying it: default network, names, builds, implied dependencies."""
+"""Fills in a project's implicit values: the default network, resource names, build defaults and implied
+dependencies."""
 
 from __future__ import annotations
 
@@ -16,13 +17,14 @@ _IMPLIED_VOLUMES = {"condition": "service_started", "required": True}
 
 
 def project_name(text: str) -> str:
-    """`text` as a project's name: small letters, digits, dashes and underscores, from a letter or digit."""
+    """Normalize `text` to a project name: lowercase letters, digits, dashes and underscores, starting with a letter or
+    digit."""
     return re.sub(r"[^a-z0-9_-]", "", text.lower()).lstrip("_-")
 
 
 def named_only(root: Node, name: str, environment: Mapping[str, str]) -> Node:
-    """What is left of `normalize` for `compose config --no-normalize`: the project's name, variables that are
-    taken from the environment, and the number of containers in its one place."""
+    """Apply the subset of `normalize` that `compose config --no-normalize` keeps: the project's name, variables taken
+    from the environment, and `scale` copied to `deploy.replicas`."""
     root = changed(root, "services.*.environment", lambda node: _resolved(node, environment))
     root = changed(root, "services.*.depends_on.*", lambda node: _with_default(node, "required", True))
     root = changed(root, "services.*", _with_whole_deploy)
@@ -33,7 +35,7 @@ def named_only(root: Node, name: str, environment: Mapping[str, str]) -> Node:
 
 
 def normalize(root: Node, name: str, environment: Mapping[str, str]) -> Node:
-    """The project with everything spelled out that Compose takes for granted."""
+    """Return the project with all of Compose's implicit defaults made explicit."""
     networks = root.get("networks") or Node({}, root.pos)
     if "default" not in mapping(networks):
         networks = networks.having({"default": Node(None, root.pos)})
@@ -46,14 +48,14 @@ def normalize(root: Node, name: str, environment: Mapping[str, str]) -> Node:
 
 
 def _with_default(node: Node, key: str, value: str | bool | dict[str, Node]) -> Node:
-    """A mapping with this value where it does not say `key`."""
+    """Return the mapping with `key` set to `value` if it is missing."""
     if not isinstance(node.value, dict) or key in node.value:
         return node
     return node.having({key: Node(value, node.pos)})
 
 
 def _named(node: Node, project: str) -> Node:
-    """Each entry with its real name: what it says, its key when external, else `project_key`."""
+    """Give each entry its real name: the one that it sets, else its key if it is external, else `project_key`."""
     entries = dict(mapping(node))
     for key, child in entries.items():
         said, external = child.get("name"), child.get("external")
@@ -80,7 +82,7 @@ def _service(node: Node) -> Node:
 
 
 def _with_whole_deploy(service: Node) -> Node:
-    """The service's `deploy` with its sections and the number that `scale` gives."""
+    """Complete the service's `deploy` with its default sections and the replica count from `scale`."""
     deploy, scale = service.get("deploy"), service.get("scale")
     if deploy is None:
         return service
@@ -93,7 +95,7 @@ def _with_whole_deploy(service: Node) -> Node:
 
 
 def default_contexts(root: Node, directory: str) -> Node:
-    """Builds that name no context are built in the project's directory."""
+    """Set the project's directory as the context of builds that specify none."""
 
     def placed(build: Node) -> Node:
         if not isinstance(build.value, dict) or "context" in build.value:
@@ -104,7 +106,7 @@ def default_contexts(root: Node, directory: str) -> Node:
 
 
 def _resolved(node: Node, environment: Mapping[str, str]) -> Node:
-    """Names without a value take the environment's, if it has one."""
+    """Fill in variables without a value from the environment, if they are set there."""
     bare = {name: child for name, child in mapping(node).items() if child.value is None}
     return node.having({name: child.replaced(environment.get(name)) for name, child in bare.items()})
 
@@ -121,8 +123,8 @@ def _build(node: Node, environment: Mapping[str, str]) -> Node:
 
 
 def implied_dependencies(service: Mapping[str, Node]) -> dict[str, tuple[str, Position]]:
-    """Services that links, shared namespaces and `volumes_from` make a service wait for, each with
-    the attribute that says so."""
+    """Return the services that a service depends on through links, shared namespaces or `volumes_from`, each with the
+    attribute that implies it."""
     found: dict[str, tuple[str, Position]] = {}
     for link in sequence(service.get("links")):
         found.setdefault(link.text().split(":")[0], ("links", link.pos))

@@ -1,4 +1,4 @@
-"""Relative paths become absolute, each against the directory of the project or include that it is in."""
+"""Resolves relative paths against the directory of the project or include that contains them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _WINDOWS = re.compile(r"^(?:[a-zA-Z]:|\\\\)")
 
 
 def absolute(path: str, base: str, home: str) -> str:
-    """`path` from `base`; `~` is `home`. Absolute paths stay as they are, Windows' ones too."""
+    """Resolve `path` against `base`, expanding `~` to `home`. Absolute paths, including Windows ones, are unchanged."""
     if path == "~" or path.startswith("~/"):
         return posixpath.normpath(posixpath.join(home, path[2:]))
     if path.startswith("/") or _WINDOWS.match(path):
@@ -22,13 +22,13 @@ def absolute(path: str, base: str, home: str) -> str:
 
 
 def is_remote(context: str) -> bool:
-    """Whether a build context is a URL or a git repository, not a directory."""
+    """Return whether a build context is a URL or a git repository rather than a directory."""
     return bool(_REMOTE.match(context) or _GIT_SSH.match(context))
 
 
 class Resolver:
-    """Makes one file's paths absolute; or, with a `project` directory, keeps them relative to that one: what is
-    written in the project's `own` files stays as it stands."""
+    """Makes one file's paths absolute or, given a `project` directory, relative to that directory. In the latter case,
+    paths in the project's `own` files are unchanged."""
 
     def __init__(self, base: str, home: str, project: str | None = None, own: bool = False) -> None:
         self._base = base
@@ -37,7 +37,7 @@ class Resolver:
         self._own = own
 
     def place(self, path: str) -> str:
-        """One path."""
+        """Resolve one path."""
         if self._project is None:
             return absolute(path, self._base, self._home)
         if self._own:
@@ -48,7 +48,7 @@ class Resolver:
         )
 
     def resolve(self, root: Node) -> Node:
-        """The canonical tree of a file with its paths made absolute."""
+        """Resolve all paths in a file's canonical tree."""
         for pattern, change in (
             ("services.*", self.service),
             ("configs.*.file", self._path),
@@ -59,7 +59,7 @@ class Resolver:
         return root
 
     def service(self, node: Node) -> Node:
-        """The same for one service."""
+        """Resolve all paths of one service."""
         for pattern, change in (
             ("build.context", self._context),
             ("build.additional_contexts.*", self._context),
@@ -86,7 +86,7 @@ class Resolver:
         return changed(node, "source", self._path) if kind is not None and kind.value == "bind" else node
 
     def _volume(self, node: Node) -> Node:
-        """A local volume that is really a bind mount has a path in its options."""
+        """Resolve the device path of a local volume that is really a bind mount."""
         driver, options = node.get("driver"), below(node, "driver_opts", "o")
         if (
             driver is None

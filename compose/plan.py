@@ -1,4 +1,5 @@
-"""What a deploy would change: desired specs against what the stack has, in waves that respect dependencies."""
+"""Plans a deploy: compares the desired specs with the stack's current objects, and orders the changes in waves by
+dependency."""
 
 from __future__ import annotations
 
@@ -57,7 +58,7 @@ _COLOURS: Mapping[Action, str] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackState:
-    """What the cluster has. Objects of other stacks may be among them: their names resolve ids."""
+    """The cluster's current objects. Objects of other stacks may be included, to resolve ids to names."""
 
     services: tuple[Service, ...] = ()
     networks: tuple[Network, ...] = ()
@@ -68,22 +69,22 @@ class StackState:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Version:
-    """What the managers say that a deploy would take for a secret or config of the stack, whose contents only
-    they can compare."""
+    """The version of a secret or config that a deploy would use, as reported by the managers, since only they can
+    compare the contents."""
 
     name: str
-    """Of the object that services would refer to."""
+    """Name of the object that services would refer to."""
     id: str = ""
-    """Known already, or made up for one that is to be made."""
+    """The id of an existing object, or a provisional id for one that would be created."""
 
 
 Versions = Mapping[Key, Version]
-"""By kind, and name in the Compose file."""
+"""Versions keyed by kind and by name in the Compose file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FieldChange:
-    """One field that differs. The values are JSON-like; None is "not there"."""
+    """One field that differs. The values are JSON-like, and None means absent."""
 
     path: str
     old: object
@@ -92,39 +93,39 @@ class FieldChange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """What happens to one object."""
+    """The planned change to one object."""
 
     action: Action
     kind: Kind
     name: str
     id: str = ""
-    """The existing object's, if any."""
+    """The id of the existing object, if any."""
     fields: tuple[FieldChange, ...] = ()
     spec: Spec | None = None
-    """What to send: None for removals."""
+    """The spec to send, or None for a removal."""
     reason: str = ""
     """Why it is replaced or kept."""
     unknown: tuple[str, ...] = ()
-    """Fields that could not be compared: the data of a secret never leaves the managers."""
+    """Fields that could not be compared, because a secret's data never leaves the managers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StackPlan:
     stack: str
     waves: tuple[tuple[Change, ...], ...] = ()
-    """Changes of one wave do not depend on each other; a wave needs those before it. Removals come last."""
+    """Changes within a wave are independent of each other, and depend only on earlier waves. Removals come last."""
     edges: tuple[tuple[str, str], ...] = ()
-    """(what, needs what) as `kind/name`, of all that the stack is to have."""
+    """The dependencies among the stack's desired objects, as (dependent, dependency) pairs of `kind/name`."""
     changes: tuple[Change, ...] = field(default=(), repr=False)
-    """All of them, unchanged ones too, in the order of the waves."""
+    """All changes, including unchanged objects, in wave order."""
 
     @property
     def empty(self) -> bool:
-        """Whether there is nothing to do."""
+        """Return whether there is nothing to do."""
         return all(change.action in ("unchanged", "keep") for change in self.changes)
 
     def counts(self) -> dict[Action, int]:
-        """How many changes of each action."""
+        """Count the changes by action."""
         counts: dict[Action, int] = dict.fromkeys(_SIGNS, 0)
         for change in self.changes:
             counts[change.action] += 1
@@ -134,11 +135,10 @@ class StackPlan:
 def plan_stack(
     desired: StackSpecs, current: StackState, prune: bool, versions: Versions | None = None
 ) -> StackPlan:
-    """What must change for the stack to become `desired`; with `prune`, what it no longer names goes.
-    Without `versions` configs are compared here, and the data of secrets is not.
+    """Plan the changes that turn the stack into `desired`. With `prune`, objects that are no longer in it are removed.
+    Without `versions`, configs are compared here and the data of secrets is not compared.
 
-    Raises Invalid, naming the cycle, when services wait for each other.
-    """
+    Raises Invalid for a dependency cycle, naming the services in it."""
     graph = dependency_graph(desired)
     order = _waves(graph)
     names = {network.id: network.spec.name for network in current.networks}
@@ -164,8 +164,8 @@ def plan_stack(
 
 
 def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
-    """What the managers' answer to a trial of the request says of its secrets and configs: it names them in
-    the request's order."""
+    """Extract the secret and config versions from the managers' dry-run response, which lists them in the request's
+    order."""
     found: dict[Key, Version] = {}
     asked: tuple[tuple[Kind, Sequence[SecretSpec | ConfigSpec]], ...] = (
         ("secret", request.secrets),
@@ -186,8 +186,8 @@ def _label(key: Key) -> str:
 
 
 def dependency_graph(desired: StackSpecs) -> nx.DiGraph[Key]:
-    """An edge leads from each object to what it needs. Things outside the stack are left out."""
-    import networkx as nx  # weighs as much as the rest of this package: only a plan pays for it
+    """Build a graph with an edge from each object to its dependencies. Objects outside the stack are omitted."""
+    import networkx as nx  # as slow to import as this whole package, so only plans load it
 
     graph: nx.DiGraph[Key] = nx.DiGraph()
     for kind in KINDS:
@@ -218,9 +218,7 @@ def _waves(graph: nx.DiGraph[Key]) -> list[list[Key]]:
     except nx.NetworkXUnfeasible:
         edges = nx.find_cycle(graph)
         trail = [edge[0][1] for edge in edges] + [edges[0][0][1]]
-        raise Invalid(
-            f"services wait for each other: {' -> '.join(trail)}; remove one of these depends_on"
-        ) from None
+        raise Invalid(f"dependency cycle: {' -> '.join(trail)}; remove one of these depends_on") from None
 
 
 def _rank(key: Key) -> tuple[int, str]:
@@ -238,8 +236,8 @@ def _objects(current: StackState, kind: Kind) -> Sequence[Object]:
 def _removals(
     desired: StackSpecs, current: StackState, changes: Mapping[Key, Change]
 ) -> list[tuple[Change, ...]]:
-    """What belongs to the stack and is no longer named: services first, then what they used. Volumes hold
-    data: they stay."""
+    """Return the removals of the stack's objects that are no longer desired: services first, then what they used.
+    Volumes hold data and are kept."""
     found: list[tuple[Change, ...]] = []
     order: tuple[tuple[Kind, ...], ...] = (("service",), ("network", "secret", "config"))
     for kinds in order:
@@ -258,7 +256,7 @@ def _removals(
 
 
 def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[Object]) -> Change:
-    """What happens to a secret or config, of which the managers know what a deploy would take."""
+    """Return the change to a secret or config, given the version that the managers would use."""
     known = next((object_ for object_ in objects if object_.id == version.id), None)
     if known is not None:
         labels = {key: value for key, value in known.spec.labels.items() if key != VERSION_OF_LABEL}
@@ -276,22 +274,22 @@ def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[
         id=latest.id,
         fields=(FieldChange(path="data", old=_content(latest.spec), new=_content(spec)),),
         spec=spec,
-        reason=f"as {version.name}: a {kind} cannot be changed, only made anew",
+        reason=f"as {version.name}: a {kind} is immutable, so a new one is created",
     )
 
 
 def _base_name(object_: Object) -> str:
-    """The name that the Compose file gives the object."""
+    """Return the object's name in the Compose file."""
     return object_.spec.labels.get(VERSION_OF_LABEL, object_.spec.name)
 
 
 def _content(spec: object) -> str:
-    """Two contents look alike only if they are; of a secret's nothing is told."""
+    """Summarize a config's data by size and digest. A secret's data is not revealed."""
     return _bytes(spec.data) if isinstance(spec, ConfigSpec) else "(secret)"
 
 
 def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
-    """With references to the versions of secrets and configs that a deploy would take."""
+    """Return the spec with its secret and config references pointing to the versions that a deploy would use."""
 
     def renamed(kind: Kind, references: Sequence[FileReference]) -> tuple[FileReference, ...]:
         return tuple(
@@ -325,12 +323,14 @@ def _change(kind: Kind, spec: Spec, have: Object | None, names: Mapping[str, str
         return base
     if kind == "volume":
         if old.labels.get(STACK_LABEL) != spec.labels.get(STACK_LABEL):
-            return replace(base, action="keep", reason="it is not the stack's own: say `external: true`")
-        return replace(base, action="update", reason="containers that start from then on mount it so")
+            return replace(
+                base, action="keep", reason="it does not belong to the stack: set `external: true`"
+            )
+        return replace(base, action="update", reason="applies to containers started from now on")
     if all(change.path.startswith("labels") for change in fields):
         own = old.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
         return replace(base, action="update" if own or kind != "network" else "keep")
-    reason = f"a {kind} cannot be changed, only made anew"
+    reason = f"a {kind} is immutable, so a new one is created"
     if kind == "network":
         reason = "a deploy refuses to change it: remove the services and the network first, or give it another name"
     return replace(base, action="replace", reason=reason)
@@ -359,7 +359,7 @@ def _service_change(spec: ServiceSpec, have: Service, names: Mapping[str, str]) 
 
 
 def _comparable(spec: ServiceSpec, names: Mapping[str, str]) -> ServiceSpec:
-    """The spec without what the managers add: ids instead of names, credentials."""
+    """Normalize a spec for comparison by undoing what the managers add: ids in place of names, and credentials."""
     container = spec.task.container
     spec = with_container(spec, secrets=_by_name(container.secrets), configs=_by_name(container.configs))
     named = (replace(each, target=names.get(each.target, each.target)) for each in spec.task.networks)
@@ -375,12 +375,12 @@ def _by_name(references: Sequence[FileReference]) -> tuple[FileReference, ...]:
 
 
 def _same_image(old: str, new: str) -> bool:
-    """Whether `old` is `new`, pinned to a digest."""
+    """Return whether `old` is the image `new`, pinned to a digest."""
     return "@" not in new and old.partition("@")[0] == new
 
 
 def diff(old: object, new: object, path: str = "") -> tuple[FieldChange, ...]:
-    """Every field in which two specs differ, by dotted path."""
+    """Return every field in which two specs differ, by dotted path."""
     if old == new:
         return ()
     if dataclasses.is_dataclass(old) and dataclasses.is_dataclass(new) and type(old) is type(new):
@@ -428,11 +428,11 @@ _KEYS: Mapping[str, tuple[str, ...]] = {
     "ulimits": ("name",),
     "devices": ("path_on_host",),
 }
-"""Lists whose items have a name: they are compared by it, not by place."""
+"""Lists whose items are compared by key rather than by position, each with its key fields."""
 
 
 def _keyed(items: tuple[object, ...], path: str) -> dict[str, object] | None:
-    """A tuple as a mapping by the items' names; None when they have none or share one."""
+    """Convert a tuple to a mapping by its items' keys. Returns None if they have no keys, or a key is not unique."""
     name = path.rsplit(".", 1)[-1]
     if name == "env":
         pairs = [str(item).partition("=") for item in items]
@@ -445,8 +445,8 @@ def _keyed(items: tuple[object, ...], path: str) -> dict[str, object] | None:
 
 
 def shown(value: object) -> object:
-    """A spec's value as JSON can hold it; unset fields of dataclasses are left out, bytes are counted and
-    told by their digest."""
+    """Convert a spec value to JSON-compatible data. Unset dataclass fields are omitted, and bytes are shown as size and
+    digest."""
     if isinstance(value, bytes):
         return _bytes(value)
     if isinstance(value, Driver):
@@ -473,7 +473,7 @@ def _bytes(value: bytes) -> str:
 
 
 def render_text(plan: StackPlan, *, unchanged: bool = False) -> str:
-    """The plan for a person: a line for each change, the fields below it, a summary."""
+    """Render the plan as text: one line per change with its fields below it, then a summary."""
     lines: list[str] = []
     for change in plan.changes:
         if change.action == "unchanged" and not unchanged:
@@ -497,7 +497,7 @@ def _text(value: object) -> str:
 
 
 def render_json(plan: StackPlan) -> str:
-    """The plan for programs: `{"stack", "waves": [[{"action", "kind", "name", "fields", ...}]], "counts"}`."""
+    """Render the plan as JSON: `{"stack", "waves": [[{"action", "kind", "name", "fields", ...}]], "counts"}`."""
     waves = [
         [
             {
@@ -517,7 +517,7 @@ def render_json(plan: StackPlan) -> str:
 
 
 def render_dot(plan: StackPlan) -> str:
-    """The dependency graph for Graphviz, coloured by action."""
+    """Render the dependency graph for Graphviz, colored by action."""
     lines = [f"digraph {json.dumps(plan.stack)} {{", "  rankdir=LR;", "  node [shape=box];"]
     for change in plan.changes:
         name = json.dumps(f"{change.kind}/{change.name}")
@@ -528,7 +528,7 @@ def render_dot(plan: StackPlan) -> str:
 
 
 def render_graph(plan: StackPlan) -> str:
-    """The dependency graph as plain text: each wave, and what each of its members needs."""
+    """Render the dependency graph as plain text: each wave, with the dependencies of its members."""
     needs: dict[str, list[str]] = {}
     for what, needed in plan.edges:
         needs.setdefault(what, []).append(needed)

@@ -1,4 +1,4 @@
-"""A loaded project: typed values for those who run it, and the canonical dictionary for those who look."""
+"""A loaded project: typed values for deploying it, and the canonical dictionary for printing it."""
 
 from __future__ import annotations
 
@@ -20,42 +20,42 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """Bytes of a secret or config, or why there are none."""
+    """The data of a secret or config, or the reason why it is missing."""
 
     data: bytes = b""
     missing: str = ""
-    """What went wrong, for the message of whoever needs the data; "" when all is well."""
+    """The error to report if the data is needed, or "" if it was loaded."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Project:
-    """All that the files said, in canonical form. Never changed after loading."""
+    """The contents of a project's files in canonical form. Immutable after loading."""
 
     name: str
     directory: str
-    """Absolute: what relative paths of the first file were resolved against."""
+    """The absolute directory against which the first file's relative paths were resolved."""
     services: Mapping[str, Service]
-    """Those that are enabled, by name."""
+    """The enabled services, by name."""
     disabled: Mapping[str, Service]
-    """Those that no chosen profile enables."""
+    """The services that no active profile enables."""
     networks: Mapping[str, Network]
     volumes: Mapping[str, Volume]
     secrets: Mapping[str, FileObject]
     configs: Mapping[str, FileObject]
     models: Mapping[str, LanguageModel]
     environment: Mapping[str, str]
-    """What variables were filled in from: the caller's environment on top of the .env files."""
+    """The variables used for interpolation: the caller's environment merged over the .env files."""
     warnings: tuple[Problem, ...] = ()
     files: tuple[str, ...] = ()
-    """Every Compose file that was read, included and extended ones too."""
+    """Every Compose file that was read, including included and extended ones."""
     variables: tuple[Variable, ...] = ()
     contents: Mapping[tuple[str, str], Content] = field(default_factory=dict[tuple[str, str], Content])
-    """("secret" or "config", key) -> data."""
+    """Maps ("secret" or "config", key) to the data."""
     tree: Node = field(default_factory=lambda: Node({}), repr=False, compare=False)
-    """The canonical tree with places, for messages of later steps."""
+    """The canonical tree with source positions, for error messages in later steps."""
 
     def position(self, *path: str | int) -> Position:
-        """Where the value at `path` was written: `position("services", "web", "ports", 0)`."""
+        """Return the source position of the value at `path`: `position("services", "web", "ports", 0)`."""
         node = self.tree
         position = node.pos
         for key in path:
@@ -68,23 +68,23 @@ class Project:
         return position
 
     def place(self, *steps: str | int) -> tuple[str, Position]:
-        """The same with the path as messages have it, `services.web.ports[0]`: what a `Report` takes."""
+        """Return the dotted path (`services.web.ports[0]`) and source position of a value, as `Report` takes them."""
         path = ""
         for step in steps:
             path = f"{path}[{step}]" if isinstance(step, int) else child_path(path, step)
         return path, self.position(*steps)
 
     def canonical(self, *, escape: bool = True, keep_env_files: bool = False) -> dict[str, object]:
-        """What `docker compose config --format json` prints, as plain values.
+        """Return the output of `docker compose config --format json` as plain values.
 
-        Resources that no enabled service uses are left out, and so are `env_file` entries, whose variables
-        stand in `environment`. `escape` doubles dollar signs, so that the output loads to the same again.
-        """
+        Resources that no enabled service uses are omitted, as are `env_file` entries, whose variables appear in
+        `environment`. `escape` doubles dollar signs, so that the output loads to the same project again."""
         return canonical_form(self.tree, escape=escape, keep_env_files=keep_env_files)
 
     def hash(self, service: str) -> str:
-        """SHA-256 of a service's canonical form; scale and what only decides when to start do not count."""
-        import hashlib  # costs every other command a start of OpenSSL
+        """Return the SHA-256 of a service's canonical form, ignoring its scale and attributes that only affect when it
+        starts."""
+        import hashlib  # imported lazily, to spare other commands OpenSSL's startup time
 
         value = self.canonical(escape=False)["services"]
         assert isinstance(value, dict)
@@ -99,11 +99,11 @@ class Project:
 
 
 def render(value: object, form: Literal["json", "yaml"]) -> str:
-    """A canonical dictionary as text, as `compose config` prints it."""
+    """Render a canonical dictionary as text, as `compose config` prints it."""
     if form == "json":
         return json.dumps(value, indent=2, ensure_ascii=False) + "\n"
     return yaml.dump(
-        _without_silence(value),
+        _for_yaml(value),
         Dumper=_Dumper,
         sort_keys=False,
         allow_unicode=True,
@@ -112,39 +112,39 @@ def render(value: object, form: Literal["json", "yaml"]) -> str:
     )
 
 
-_SILENT: Mapping[str, Mapping[str, object]] = {
+_JSON_ONLY: Mapping[str, Mapping[str, object]] = {
     "services": {"command": None, "entrypoint": None},
     "networks": {"ipam": {}},
     "deploy": {"resources": {}, "placement": {}},
 }
-"""What the JSON form alone spells out: `docker stack` refuses to read some of it back."""
+"""Empty values that only the JSON form includes, because `docker stack` refuses to read some of them back."""
 
 
-def _without_silence(value: object) -> object:
+def _for_yaml(value: object) -> object:
     if not isinstance(value, dict):
         return value
     document: dict[str, object] = dict(value)  # pyright: ignore[reportUnknownArgumentType]  # keys are strings here
     for kind in ("services", "networks"):
         entries = document.get(kind)
         if isinstance(entries, dict):
-            document[kind] = {name: _spoken(entry, kind) for name, entry in entries.items()}  # pyright: ignore[reportUnknownVariableType]
+            document[kind] = {name: _entry_for_yaml(entry, kind) for name, entry in entries.items()}  # pyright: ignore[reportUnknownVariableType]
     return document
 
 
-def _spoken(entry: object, kind: str) -> object:
+def _entry_for_yaml(entry: object, kind: str) -> object:
     if not isinstance(entry, dict):
         return entry
     fields: dict[str, object] = entry  # pyright: ignore[reportUnknownVariableType]  # keys are strings here
-    silent = _SILENT[kind]
+    silent = _JSON_ONLY[kind]
     return {
-        key: _spoken(part, "deploy") if key == "deploy" else part
+        key: _entry_for_yaml(part, "deploy") if key == "deploy" else part
         for key, part in fields.items()
         if key not in silent or part != silent[key]
     }
 
 
 class _Dumper(yaml.CSafeDumper):
-    """Quotes every string that another reader of YAML might take for something else, and writes no aliases."""
+    """A YAML dumper that quotes every string that another parser might misread, and writes no aliases."""
 
     def ignore_aliases(self, data: object) -> bool:
         return True
@@ -166,7 +166,7 @@ _Dumper.add_representer(str, _represent_text)
 
 
 def canonical_form(tree: Node, *, escape: bool, keep_env_files: bool) -> dict[str, object]:
-    """A canonical tree as plain values; see `Project.canonical`."""
+    """Convert a canonical tree to plain values. See `Project.canonical`."""
     return _Printer(tree, escape, keep_env_files).print()
 
 
@@ -209,7 +209,7 @@ class _Printer:
         return done
 
     def _plain(self, node: Node, extension: bool = False, within: str = "") -> object:
-        """A value without the parts that say nothing. `within` is the key that it stands at."""
+        """Convert a value, omitting its empty parts. `within` is the key under which it appears."""
         value = node.value
         if isinstance(value, str):
             return value.replace("$", "$$") if self._escape else value
@@ -227,11 +227,11 @@ class _Printer:
 
 
 _SWITCHES = frozenset(("attach", "init", "enable_ipv4", "enable_ipv6", "required", "create_host_path"))
-"""Printed when false too: nothing said is not the same."""
+"""Attributes printed even when false, because false differs from unset."""
 _COUNTS = frozenset(
     ("replicas", "scale", "parallelism", "retries", "max_attempts", "soft", "hard", "value", "target")
 )
-"""Printed when 0 too."""
+"""Attributes printed even when 0."""
 _SIZES = frozenset(
     ("mem_limit", "mem_reservation", "mem_swappiness", "memswap_limit", "shm_size", "memory", "size", "rate")
 )
@@ -247,15 +247,16 @@ _COLLECTIONS = frozenset(
         "ulimits",
     )
 )
-"""Mappings that say nothing when they are empty; of the others it matters that they are there."""
+"""Mappings that are omitted when empty. For other mappings, their presence is significant."""
 
 
 _OWN_KEYS = _COLLECTIONS | {"annotations", "storage_opt", "sysctls"}
-"""Mappings whose keys are the user's: each entry says something, be it 0, or be its name that of an attribute."""
+"""Mappings with user-defined keys. Every entry is printed, even if its value is 0 or its key matches an attribute's
+name."""
 
 
 def _left_out(key: str, value: object) -> bool:
-    """Whether an attribute is not printed because it says nothing, as docker compose has it."""
+    """Return whether Docker Compose omits an attribute with this value as empty."""
     if value is False:
         return key not in _SWITCHES
     if isinstance(value, (int, float)) and not isinstance(value, bool) and value == 0:
@@ -268,8 +269,8 @@ def _left_out(key: str, value: object) -> bool:
 
 
 def _no_pause(within: str, key: str, value: object) -> bool:
-    """Whether it is a pause of no length in an update: docker compose prints that only for health checks and
-    restarts."""
+    """Return whether this is a zero delay or monitor time of an update. Docker Compose prints zero durations only for
+    health checks and restarts."""
     return value == "0s" and key in ("delay", "monitor") and within in ("update_config", "rollback_config")
 
 
@@ -296,14 +297,14 @@ def _says_nothing(value: object) -> bool:
 
 
 def _is_default(key: str, value: object) -> bool:
-    """Whether a service's attribute says nothing: empty lists and mappings, null, false and ""."""
+    """Return whether a service's attribute is empty: an empty list or mapping, null, false or ""."""
     if key in _KEPT_WHEN_EMPTY or key.startswith("x-"):
         return value is None and key in ("healthcheck", "develop")
     return _says_nothing(value)
 
 
 def _without_empty(entry: object) -> object:
-    """A network, volume, secret or config without what says nothing."""
+    """Return a network, volume, secret or config without its empty attributes."""
     if not isinstance(entry, dict):
         return entry
     fields: dict[str, object] = entry  # pyright: ignore[reportUnknownVariableType]  # keys are strings here
@@ -316,7 +317,7 @@ def _without_empty(entry: object) -> object:
 
 
 def _used(kind: str, services: Mapping[str, Node]) -> set[str]:
-    """Names of the resources of a kind that the services refer to."""
+    """Return the names of the resources of one kind that the services refer to."""
     used: set[str] = set()
     for service in services.values():
         if kind in ("networks", "models"):

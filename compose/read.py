@@ -1,9 +1,8 @@
-"""Text to tree: YAML as Compose reads it, with the place of every node and limits against hostile input.
+"""Parses YAML into a tree as Compose does, with the position of every node and limits against hostile input.
 
-The parser is libyaml's, by events. Plain scalars get the types that Compose's own YAML library gives them:
-YAML 1.2 booleans (only `true` and `false`; `yes`, `no`, `on` and `off` are strings), integers in
-base 2, 8, 10 and 16 with underscores (a leading 0 is octal), floats, null. Dates stay strings.
-"""
+It uses libyaml's event parser. Plain scalars get the same types as in Compose's own YAML library: YAML 1.2 booleans
+(only `true` and `false`; `yes`, `no`, `on` and `off` are strings), integers in base 2, 8, 10 and 16 with underscores (a
+leading 0 means octal), floats and null. Dates remain strings."""
 
 from __future__ import annotations
 
@@ -20,7 +19,7 @@ from compose.tree import Node, Scalar
 MAX_BYTES = 4 * 1024 * 1024
 MAX_DEPTH = 64
 MAX_NODES = 150_000
-"""Values of one file after its aliases are followed: a thousand large services are a quarter of it."""
+"""Maximum number of values in one file after expanding aliases. A thousand large services use a quarter of it."""
 MAX_PROJECT_NODES = 400_000
 
 _BOMS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
@@ -43,14 +42,13 @@ _CORE = "tag:yaml.org,2002:"
 
 
 def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") -> Source:
-    """Bytes of a file as text. UTF-8 (with or without a byte order mark) or UTF-16 with one. `errors` is Python's
-    word for what becomes of other bytes.
+    """Decode a file as UTF-8 (with or without a byte order mark) or as UTF-16 with one. `errors` is Python's error
+    handler for invalid bytes.
 
-    Raises ComposeErrors with the line and column of the first byte that is not UTF-8.
-    """
+    Raises ComposeErrors with the line and column of the first invalid byte."""
     if len(data) > MAX_BYTES:
         raise refusal(
-            f"file is too large: {len(data)} bytes, at most {MAX_BYTES} are read", Position(Source(name))
+            f"file is too large: {len(data)} bytes, above the limit of {MAX_BYTES}", Position(Source(name))
         )
     encoding = "utf-8"
     for mark, known in _BOMS:
@@ -70,7 +68,7 @@ def decode(data: bytes, name: str, directory: str = "", errors: str = "strict") 
 
 
 class Budget:
-    """How many values the files of a project may still hold, all together."""
+    """The number of values that a project's files may still contain in total."""
 
     __slots__ = ("left",)
 
@@ -79,7 +77,7 @@ class Budget:
 
 
 def documents(source: Source, budget: Budget | None = None) -> list[Node]:
-    """The non-empty documents of a file. Raises ComposeErrors at the first mistake in its YAML."""
+    """Parse the non-empty documents of a file. Raises ComposeErrors at the first YAML error."""
     reader = _Reader(source, budget or Budget())
     try:
         return list(reader.documents())
@@ -102,7 +100,7 @@ def _yaml_problem(source: Source, error: yaml.MarkedYAMLError) -> Problem:
         return odd
     elif problem.startswith("found character that cannot start"):
         found = text[column - 1 : column]
-        message = f'invalid YAML: a value that begins with {found} has to stand in quotes: "{found}..."'
+        message = f'invalid YAML: a value that begins with {found} must be quoted: "{found}..."'
     elif problem.startswith("mapping values are not allowed"):
         message = (
             "invalid YAML: a second colon in one line: put the value in quotes, or check the indentation"
@@ -117,12 +115,15 @@ _ODD_SPACES = re.compile("[\u00a0\u2000-\u200b\u202f\u205f\u3000\ufeff]")
 
 
 def _odd_space(source: Source, line: int) -> Problem | None:
-    """The space that only looks like one in the line of a mistake, or in the one above, which it spoils as well."""
+    """Report a Unicode space that looks like a normal one, in the line of an error or the line above, which can also
+    cause it."""
     for number in (line, line - 1):
         odd = _ODD_SPACES.search(source.line(number))
         if odd is not None:
             code = f"U+{ord(odd.group()):04X}"
-            message = f"invalid YAML: there is a special space ({code}): put an ordinary one in its place"
+            message = (
+                f"invalid YAML: found a special space character ({code}): replace it with a normal space"
+            )
             return Problem(message, "", Position(source, number, odd.start() + 1))
     return None
 
@@ -139,7 +140,7 @@ def _reader_problem(source: Source, error: yaml.YAMLError) -> Problem:
 
 
 def resolve_plain(text: str) -> Scalar:
-    """The typed value of a plain (unquoted) scalar."""
+    """Return the typed value of a plain (unquoted) scalar."""
     first = text[:1]
     if first.isdigit() or first in "+-.":
         return _resolve_number(text)
@@ -176,7 +177,7 @@ def _integer(text: str) -> int | float | str:
 
 
 class _Open:
-    """A collection that is being read."""
+    """A mapping or list that is still being parsed."""
 
     __slots__ = (
         "anchor",
@@ -200,7 +201,7 @@ class _Open:
         self.items: list[Node] = []
         self.keys: dict[str, Position] = {}
         self.key: str | None = None
-        """The key whose value comes next; with `merging` it is YAML's `<<`."""
+        """The key whose value comes next. With `merging`, it is YAML's `<<`."""
         self.merging = False
         self.merge_at: Position | None = None
         self.merges: list[Node] = []
@@ -208,7 +209,7 @@ class _Open:
 
 
 class _Reader:
-    """Builds trees from libyaml's events, one pass, no recursion."""
+    """Builds trees from libyaml's events in one pass, without recursion."""
 
     def __init__(self, source: Source, budget: Budget) -> None:
         self._source = source
@@ -244,11 +245,11 @@ class _Reader:
         self._nodes += amount
         self._budget.left -= amount
         if self._budget.left < 0:
-            message = f"the files of the project hold more than {MAX_PROJECT_NODES} values together"
+            message = f"the project's files contain more than {MAX_PROJECT_NODES} values in total"
             raise refusal(message, position)
         if self._nodes > MAX_NODES:
             raise refusal(
-                f"the file holds more than {MAX_NODES} values once its aliases are followed", position
+                f"the file contains more than {MAX_NODES} values after expanding its aliases", position
             )
 
     def _scalar(self, event: yaml.ScalarEvent, stack: list[_Open]) -> Node | None:
@@ -324,7 +325,7 @@ class _Reader:
         return self._add(node, done.size, done.anchor, stack)
 
     def _merge(self, entries: dict[str, Node], keys: dict[str, Position], merged: Node) -> None:
-        """YAML's merge key: what is said here wins, then the first of the merged mappings."""
+        """Apply YAML's merge key: the mapping's own entries win, then those of the first merged mapping."""
         sources = merged.value if isinstance(merged.value, list) else [merged]
         for origin in sources:
             if not isinstance(origin.value, dict):
@@ -338,7 +339,7 @@ class _Reader:
         position = self._position(event)
         name = event.anchor or ""
         if name in self._recursive:
-            raise refusal(f"alias *{name} stands inside its own anchor", position)
+            raise refusal(f"alias *{name} is inside its own anchor", position)
         known = self._anchors.get(name)
         if known is None:
             raise refusal(f"alias *{name} has no anchor &{name} before it", position)
@@ -376,7 +377,7 @@ class _Reader:
         return ComposeErrors([Problem(message, "", position, (("first", first),))])
 
     def _add(self, node: Node, size: int, anchor: str | None, stack: list[_Open]) -> Node | None:
-        """Put a finished node where it belongs; returns it when it is a document's root."""
+        """Add a finished node to its parent. Returns the node if it is a document's root."""
         if anchor:
             self._anchors[anchor] = (node, size)
         if not stack:

@@ -1,7 +1,6 @@
-"""What `docs/reference/compose-file.md` says of attributes, made from the tables that the loader runs by.
+"""Generates the attribute table in `docs/reference/compose-file.md` from the loader's own tables.
 
-`python -m compose.reference docs/reference/compose-file.md` writes it between the two marks in that file.
-"""
+`python -m compose.reference docs/reference/compose-file.md` writes it between the two markers in that file."""
 
 from __future__ import annotations
 
@@ -19,7 +18,7 @@ END = "<!-- attributes end -->"
 
 
 def attributes() -> Iterator[tuple[str, Shape[Any]]]:
-    """Every attribute by its path (`*` stands for a name or a place in a list), and its shape."""
+    """Yield the path and shape of every attribute. In a path, `*` stands for any name or list index."""
     yield from _below(PROJECT, "", ())
 
 
@@ -39,7 +38,8 @@ def _below(shape: Shape[Any], path: str, trail: tuple[Shape[Any], ...]) -> Itera
 
 
 def table() -> str:
-    """The attributes that do not just run, in Markdown, and how many do."""
+    """Return a Markdown table of the attributes that differ from the specification, and the count of those that do
+    not."""
     rows = ["| attribute | in a stack |", "|---|---|"]
     plain = 0
     for path, _ in attributes():
@@ -51,19 +51,22 @@ def table() -> str:
             rows.append(f"| `{path}` | {kind}{support.text} |")
         elif not _idle_above(path):
             plain += 1
-    said = f"{plain} attributes of the Compose Specification run as it says. These do so in a way of their own, or not:"
+    said = (
+        f"{plain} attributes of the Compose Specification work as specified. The following work differently "
+        "or not at all:"
+    )
     return "\n".join([said, "", *rows])
 
 
 def _idle_above(path: str) -> bool:
-    """Whether an attribute above this one does nothing, so that this one does nothing either."""
+    """Return whether a parent attribute is unsupported, which makes this one unsupported too."""
     steps = path.split(".")
     above = (SUPPORT.get(".".join(steps[:count])) for count in range(1, len(steps)))
     return any(support is not None and support.kind != "differs" for support in above)
 
 
 def written(document: str) -> str:
-    """The document with the table between its marks."""
+    """Return the document with the table inserted between its markers."""
     head, _, rest = document.partition(BEGIN)
     _, _, tail = rest.partition(END)
     return f"{head}{BEGIN}\n\n{table()}\n\n{END}{tail}"

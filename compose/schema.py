@@ -1,4 +1,4 @@
-"""The whole of a Compose file, and its canonical form."""
+"""The schema of a whole Compose file, and its conversion to canonical form."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _SECTIONS = ("networks", "volumes", "secrets", "configs")
 
 
 def _read_services(node: Node, path: str, report: Report) -> Node:
-    """The services. A section that stands among them by its indentation is told as that."""
+    """Read the services, and report a top-level section that was indented into `services` by mistake."""
     entries = dict(mapping(node))
     for name in _SECTIONS:
         child = entries.get(name)
@@ -34,7 +34,7 @@ def _read_services(node: Node, path: str, report: Report) -> Node:
             continue
         if child.value is None or isinstance(child.value, dict):
             message = (
-                f'"{name}" is no service: to name the {name} of the project, write it without indentation'
+                f'"{name}" is not a service: to define the project\'s {name}, write it without indentation'
             )
             report.error(message, child_path(path, name), node.key_position(name))
             del entries[name]
@@ -62,9 +62,9 @@ PROJECT = Obj[Any](
 
 
 def canonical(root: Node, report: Report) -> Node:
-    """One file's tree, checked and in canonical form."""
+    """Validate one file's tree and convert it to canonical form."""
     if not isinstance(root.value, dict):
-        report.error("the file must hold a mapping with services", "", root.pos)
+        report.error("the file must contain a mapping with services", "", root.pos)
         return root.replaced({})
     done = PROJECT.read(root, "", report)
     if done.get("version") is not None:

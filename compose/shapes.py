@@ -1,9 +1,8 @@
-"""The kinds of values in a Compose file: each checks what was written and returns its canonical form.
+"""The kinds of values in a Compose file. Each validates what was written and returns its canonical form.
 
-A `Shape` takes a node as written (after variables were filled in), reports every mistake in it with its
-place, and returns the long form: short syntaxes expanded, numbers and booleans out of strings, sizes in
-bytes, durations as Go prints them. The tables in `compose.model` are made of these.
-"""
+A `Shape` takes a node as written (after interpolation), reports every error in it with its position, and returns the
+long form: short syntaxes expanded, numbers and booleans parsed from strings, sizes in bytes, and durations as Go prints
+them. The declarations in `compose.model` are built from shapes."""
 
 from __future__ import annotations
 
@@ -30,7 +29,8 @@ B = TypeVar("B")
 if TYPE_CHECKING:
 
     class _Value(Generic[T]):
-        """An attribute of a `compose.attributes.Part` that is a shape stands for a value of type `T`."""
+        """Tells type checkers that a shape used as an attribute of a `compose.attributes.Part` is a value of type
+        `T`."""
 
         @overload
         def __get__(self, instance: None, owner: type[Any]) -> Self: ...
@@ -41,21 +41,21 @@ if TYPE_CHECKING:
 else:
 
     class _Value:
-        """Of a type for the type checker alone: each start would pay for real generics."""
+        """The run-time stand-in, which is generic only to type checkers: real generics would slow down every start."""
 
         def __class_getitem__(cls, kind: object) -> type:
             return cls
 
 
 class Shape(_Value[T]):
-    """What a value may look like."""
+    """The accepted syntax of a value."""
 
     expected: str
-    """What was expected, for messages: "a string", "a list"."""
+    """Describes the expected value in error messages: "a string", "a list"."""
 
     def read(self, node: Node, path: str, report: Report) -> Node:
-        """The canonical form of `node`. Mistakes are reported; what comes back is then good enough for
-        the reading to go on."""
+        """Return the canonical form of `node`. Errors are reported, and the result is then good enough for parsing to
+        continue."""
         raise NotImplementedError
 
 
@@ -67,18 +67,18 @@ def wrong_type(shape: str, node: Node, path: str, report: Report, hint: str = ""
 
 
 def in_quotes(node: Node) -> str:
-    """The hint for a number or a boolean where a string is meant; "" for anything else."""
+    """Return the hint to quote a number or boolean where a string is expected, or "" for other values."""
     return f': write "{written(node)}" in quotes' if isinstance(node.value, (int, float)) else ""
 
 
 def shown(value: object) -> str:
-    """A value in a message, cut to a readable length."""
+    """Format a value for a message, truncated to a readable length."""
     text = str(value)
     return text if len(text) <= 60 else text[:57] + "..."
 
 
 def wrong_value(message: str, node: Node, path: str, report: Report) -> Node:
-    """Report a value that has the right type and is wrong; names the variables that made it."""
+    """Report an invalid value of the right type, naming the variables that produced it."""
     if report.templates and "$" in node.text():
         return node
     via = f" (from {node.via})" if node.via else ""
@@ -87,7 +87,7 @@ def wrong_value(message: str, node: Node, path: str, report: Report) -> Node:
 
 
 def scalar_text(value: object) -> str:
-    """A scalar as the string that a container would see."""
+    """Convert a scalar to the string that a container would see."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, (int, float)):
@@ -96,7 +96,7 @@ def scalar_text(value: object) -> str:
 
 
 class Text(Shape[str]):
-    """A string. Numbers are refused, as the specification does, with the advice to quote them."""
+    """A string. As the specification requires, numbers are rejected, with a hint to quote them."""
 
     expected = "a string"
 
@@ -140,7 +140,7 @@ class AnyScalarText(Shape[str]):
 
 
 class Enum(Shape[str]):
-    """One of some words."""
+    """One of a fixed set of strings."""
 
     def __init__(self, *words: str) -> None:
         self._words = words
@@ -162,7 +162,7 @@ _FALSE = frozenset(("false", "n", "no", "off"))
 
 
 class Bool(Shape[bool]):
-    """A boolean; also as a string where a variable may stand."""
+    """A boolean. A string is accepted too, since the value may come from a variable."""
 
     expected = "true or false"
 
@@ -187,7 +187,7 @@ class Bool(Shape[bool]):
 
 
 class Int(Shape[int]):
-    """A whole number; also as a string."""
+    """An integer, which may be written as a string."""
 
     expected = "a whole number"
 
@@ -220,7 +220,7 @@ class Int(Shape[int]):
 
 
 class Float(Shape[float]):
-    """A number; also as a string."""
+    """A number, which may be written as a string."""
 
     expected = "a number"
 
@@ -246,8 +246,8 @@ class Float(Shape[float]):
 
 
 class Size(Shape[int]):
-    """An amount of bytes: a number, or a string with a unit (b, k, m, g, kb, ...). Canonical: the number
-    of bytes, as a string, which is how Compose prints it."""
+    """A size in bytes: a number, or a string with a unit (b, k, m, g, kb, ...). The canonical form is the byte count as
+    a string, which is how Compose prints it."""
 
     expected = "a size such as 64m"
 
@@ -280,7 +280,7 @@ class Size(Shape[int]):
 
 
 class Duration(Shape[float]):
-    """A span of time: `1h30m`, `10s`, `500ms`."""
+    """A duration: `1h30m`, `10s`, `500ms`."""
 
     expected = "a duration such as 10s"
 
@@ -319,7 +319,7 @@ class Microseconds(Shape[int]):
 
 
 class ListOf(Shape[list[A]]):
-    """A list of one shape."""
+    """A list whose items all have the same shape."""
 
     expected = "a list"
 
@@ -330,8 +330,8 @@ class ListOf(Shape[list[A]]):
         scalar: bool = False,
         nullable: bool = False,
     ) -> None:
-        """`repeats`: what happens to the same plain value twice. `scalar`: a single item may stand
-        without its list. `nullable`: the list may be left empty."""
+        """`repeats` controls how duplicate scalars are handled. With `scalar`, a single item may be written without the
+        list. With `nullable`, the value may be null."""
         self.inner = item
         self._repeats = repeats
         self._scalar = scalar
@@ -378,7 +378,7 @@ def _drop_repeats(items: list[Node]) -> list[Node]:
 
 
 class MapOf(Shape[dict[str, A]]):
-    """A mapping from names to one shape."""
+    """A mapping from names to values of the same shape."""
 
     expected = "a mapping"
 
@@ -420,7 +420,7 @@ class Obj(Shape[A]):
         deprecated: Mapping[str, str] | None = None,
         part: type[A] | None = None,
     ) -> None:
-        """`part` describes the mapping, where something does."""
+        """`part` is the class that declares the mapping, if there is one."""
         self.part = part
         self.fields = dict(fields)
         self._required = tuple(required)
@@ -457,16 +457,15 @@ class Obj(Shape[A]):
         advice = self._deprecated.get(key)
         entry = node.get(key)
         if not path and entry is not None and any(entry.get(each) is not None for each in ("image", "build")):
-            advice = advice or 'services stand under "services:"'
+            advice = advice or 'services belong under "services:"'
         hint = f": {advice}" if advice else "" if report.full else near_miss(key, tuple(self.fields))
         report.pass_over(f'unknown key "{shown(key)}"{hint}', path, node.key_position(key))
 
 
 class MapOrList(Shape[dict[str, A]]):
-    """A mapping, or a list of `KEY=value`; canonical: a mapping to strings.
+    """A mapping, or a list of `KEY=value`. The canonical form is a mapping to strings.
 
-    `bare` is what a name without a value gets: None (to be looked up) or "".
-    """
+    `bare` is the value of a name given without one: None (to be looked up) or ""."""
 
     expected = "a mapping or a list of KEY=value"
 
@@ -479,7 +478,7 @@ class MapOrList(Shape[dict[str, A]]):
         self: MapOrList[str | None], bare: None, separator: str = "=", variables: bool = False
     ) -> None: ...
     def __init__(self, bare: str | None = "", separator: str = "=", variables: bool = False) -> None:
-        """`variables`: the names are those of environment variables, which a list cannot end with a space."""
+        """With `variables`, the names are environment variables, which must not end with a space in the list form."""
         self.bare = bare
         self._separator = separator
         self._variables = variables
@@ -530,7 +529,7 @@ class MapOrList(Shape[dict[str, A]]):
 
 
 class Custom(Shape[A]):
-    """A shape whose whole reading is one function. `inner` is the shape of its canonical form."""
+    """A shape implemented by a single function. `inner` is the shape of its canonical form."""
 
     def __init__(
         self, expected: str, read: Callable[[Node, str, Report], Node], inner: Shape[A] | None = None
@@ -575,7 +574,7 @@ class NumberOrObj(Shape[A | B]):
 
 
 class Anything(Shape[Any]):
-    """Whatever YAML can say."""
+    """Any YAML value."""
 
     expected = "anything"
 

@@ -1,4 +1,4 @@
-"""The short syntaxes: ports, volumes, devices, hosts, commands. Text in, the long form out."""
+"""Parses the short syntaxes of ports, volumes, devices, hosts and commands into their long forms."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _OPERATORS = frozenset(";&|<>")
 
 
 class ShortSyntaxError(Exception):
-    """Text that does not follow a short syntax; `str()` says what is wrong."""
+    """Text that is not valid short syntax. The message says what is wrong."""
 
 
 # ---------------------------------------------------------------------------------------------- ports
 
 
 def port_range(text: str) -> tuple[int, int]:
-    """First and last port of `80` or `80-89`. Raises ShortSyntaxError."""
+    """Parse `80` or `80-89` into the first and last port. Raises ShortSyntaxError."""
     found = parse_port_range(text)
     if found is None:
         raise ShortSyntaxError(f'"{shown(text)}" is not a port or a range of ports')
@@ -36,23 +36,23 @@ def port_range(text: str) -> tuple[int, int]:
     if first > 65535 or last > 65535:
         raise ShortSyntaxError(f'"{shown(text)}" is above 65535, the highest port')
     if last < first:
-        raise ShortSyntaxError(f'"{shown(text)}" runs backwards')
+        raise ShortSyntaxError(f'the range "{shown(text)}" ends before it starts')
     return first, last
 
 
 def parse_port(text: str) -> list[dict[str, str | int]]:
-    """The ports that `[[ip:]published:]target[/protocol]` stands for. Raises ShortSyntaxError."""
+    """Expand `[[ip:]published:]target[/protocol]` into ports. Raises ShortSyntaxError."""
     host_ip, published, target, protocol = split_port_mapping(text)
     protocol = "tcp" if protocol is None else protocol.lower()
     if protocol not in PROTOCOLS:
         raise ShortSyntaxError(f'protocol "{shown(protocol)}" is not one of {", ".join(PROTOCOLS)}')
     if not target:
-        raise ShortSyntaxError(f'"{shown(text)}" names no container port')
+        raise ShortSyntaxError(f'"{shown(text)}" has no container port')
     first, last = port_range(target)
     if not first:
         raise ShortSyntaxError("container port 0 cannot be published")
     if last - first >= MAX_PORTS:
-        raise ShortSyntaxError(f"more than {MAX_PORTS} ports of one service")
+        raise ShortSyntaxError(f"a service cannot have more than {MAX_PORTS} ports")
     common: dict[str, str | int] = {"mode": "ingress", "protocol": protocol}
     if host_ip:
         common["host_ip"] = _host_ip(host_ip)
@@ -86,14 +86,14 @@ def _host_ip(text: str) -> str:
 
 
 def is_path(source: str) -> bool:
-    """Whether a volume's source is a path of the host, not a volume's name."""
+    """Return whether a volume's source is a host path rather than a volume name."""
     if source[:1] in (".", "/", "~") or source.startswith("\\\\"):
         return True
     return len(source) > 1 and source[0].isalpha() and source[1] == ":"
 
 
 def _split_volume(text: str) -> list[str]:
-    """The sections between colons; a single letter before a colon is a Windows drive."""
+    """Split at colons, treating a single letter before a colon as a Windows drive."""
     sections: list[str] = []
     current = ""
     for char in text:
@@ -106,7 +106,7 @@ def _split_volume(text: str) -> list[str]:
 
 
 def parse_volume(text: str) -> dict[str, object]:
-    """`[source:]target[:options]` as a mount. Raises ShortSyntaxError."""
+    """Parse `[source:]target[:options]` into a mount. Raises ShortSyntaxError."""
     if not text:
         raise ShortSyntaxError("is empty")
     if len(text) <= 2:
@@ -148,7 +148,7 @@ def _volume_options(mount: dict[str, object], options: list[str]) -> None:
 
 
 def unknown_volume_options(text: str) -> list[str]:
-    """The options of a short volume that Compose ignores without a word."""
+    """Return the options of a short-syntax volume that Compose silently ignores."""
     sections = _split_volume(text)
     if len(sections) != 3:
         return []
@@ -160,7 +160,7 @@ def unknown_volume_options(text: str) -> list[str]:
 
 
 def parse_device(text: str) -> dict[str, str]:
-    """`source[:target[:permissions]]`, or a CDI name. Raises ShortSyntaxError."""
+    """Parse `source[:target[:permissions]]` or a CDI device name. Raises ShortSyntaxError."""
     parts = text.split(":")
     if len(parts) > 3:
         raise ShortSyntaxError(f'"{shown(text)}" has too many colons')
@@ -175,7 +175,7 @@ def parse_device(text: str) -> dict[str, str]:
 
 
 def parse_host(text: str) -> tuple[str, list[str]]:
-    """Name and addresses of `name:address` or `name=address,address`. Raises ShortSyntaxError."""
+    """Parse `name:address` or `name=address,address` into the name and its addresses. Raises ShortSyntaxError."""
     name, equals, address = text.partition("=")
     if not equals:
         name, colon, address = text.partition(":")
@@ -188,7 +188,7 @@ def parse_host(text: str) -> tuple[str, list[str]]:
 
 
 def bare_address(address: str) -> str:
-    """An address without the brackets of IPv6."""
+    """Strip the brackets from an IPv6 address."""
     if address.startswith("[") and address.endswith("]"):
         return address[1:-1]
     return address
@@ -198,11 +198,10 @@ def bare_address(address: str) -> str:
 
 
 def shell_words(text: str) -> tuple[list[str], str]:
-    """A command line as arguments, and the shell operator that cut it short ("" if none).
+    """Split a command line into arguments, and return them with the shell operator that ended it ("" if none).
 
-    Compose runs no shell: quotes and backslashes count, and the line ends at the first `;`, `&`, `|`,
-    `<` or `>` outside quotes. Raises ShortSyntaxError for open quotes and parentheses.
-    """
+    Compose runs no shell: quotes and backslashes are honored, and the line ends at the first `;`, `&`, `|`, `<` or `>`
+    outside quotes. Raises ShortSyntaxError for unclosed quotes and for parentheses."""
     return _Words(text).split()
 
 
@@ -267,7 +266,7 @@ class _Words:
 
 
 def lift(value: object, at: Node) -> Node:
-    """Plain values as nodes that all stand where `at` stands."""
+    """Convert plain values to nodes that all have the position of `at`."""
     if isinstance(value, dict):
         items: dict[str, object] = value  # pyright: ignore[reportUnknownVariableType]  # keys are strings here
         return Node({key: lift(child, at) for key, child in items.items()}, at.pos, None, "", at.via)
@@ -285,13 +284,13 @@ def read_volume(node: Node, text: str, path: str, report: Report) -> Node:
         return wrong_value(str(error), node, path, report)
     if _DRIVE.match(text):
         report.warn(
-            f'"{text[:2]}" is taken for a Windows drive, as docker compose does: names of volumes have two '
-            "characters or more",
+            f'"{text[:2]}" is treated as a Windows drive, as in Docker Compose: volume names need at '
+            "least two characters",
             path,
             node.pos,
         )
     for option in unknown_volume_options(text):
-        report.warn(f'volume option "{shown(option)}" is not known and ignored', path, node.pos)
+        report.warn(f'unknown volume option "{shown(option)}" is ignored', path, node.pos)
     return lift(mount, node)
 
 
@@ -303,7 +302,7 @@ def read_device(node: Node, text: str, path: str, report: Report) -> Node:
 
 
 def read_command(node: Node, path: str, report: Report) -> Node:
-    """A command: null, a line that is split as a shell would, or a list."""
+    """Read a command: null, a string that is split as a shell would split it, or a list."""
     value = node.value
     if value is None:
         return node
@@ -320,7 +319,7 @@ def read_command(node: Node, path: str, report: Report) -> Node:
         return wrong_value(str(error), node, path, report)
     if cut:
         report.warn(
-            f'the command ends before "{cut}": no shell reads it; write ["sh", "-c", "..."] for one',
+            f'the command ends before "{cut}" because no shell runs it: write ["sh", "-c", "..."] to use one',
             path,
             node.pos,
         )
@@ -328,7 +327,7 @@ def read_command(node: Node, path: str, report: Report) -> Node:
 
 
 def read_test(node: Node, path: str, report: Report) -> Node:
-    """A health check's test: a line for the shell, or a list that starts with CMD, CMD-SHELL or NONE."""
+    """Read a health check's test: a shell command, or a list that starts with CMD, CMD-SHELL or NONE."""
     value = node.value
     if isinstance(value, str):
         return lift(["CMD-SHELL", value], node)
@@ -344,7 +343,7 @@ def read_test(node: Node, path: str, report: Report) -> Node:
 
 
 def read_extra_hosts(node: Node, path: str, report: Report) -> Node:
-    """Hosts as a list of `name=address`."""
+    """Read extra hosts into a list of `name=address`."""
     value = node.value
     if isinstance(value, dict):
         hosts: list[Node] = []
@@ -375,7 +374,7 @@ def read_extra_hosts(node: Node, path: str, report: Report) -> Node:
 
 
 def read_published(node: Node, path: str, report: Report) -> Node:
-    """A published port or range, as a string."""
+    """Read a published port or port range into a string."""
     value = node.value
     if isinstance(value, bool) or not isinstance(value, (int, str)):
         return wrong_type("a port or a range of ports", node, path, report)
@@ -399,7 +398,7 @@ def read_target_port(node: Node, path: str, report: Report) -> Node:
 
 
 def read_mode(node: Node, path: str, report: Report) -> Node:
-    """Permission bits: `0440`, "0440"; canonical is the octal string that Compose prints."""
+    """Read permission bits such as `0440` or "0440". The canonical form is the octal string that Compose prints."""
     value = node.value
     if isinstance(value, str):
         text = value.removeprefix("0o")

@@ -1,8 +1,7 @@
-"""Where a project begins: its files, its directory, and the variables that they are filled in from.
+"""Finds a project's files, its directory, and the variables used for interpolation.
 
-The order is docker compose's: the process's environment wins, then the `.env` of the directory where the search
-starts (it may name the files, COMPOSE_FILE), then the `.env` beside the files that were found.
-"""
+The precedence is Docker Compose's: the process's environment, then the `.env` in the directory where the search starts
+(which may set COMPOSE_FILE), then the `.env` next to the files that were found."""
 
 from __future__ import annotations
 
@@ -28,22 +27,22 @@ OVERRIDE_FILES = (
 )
 MAX_ENV_BYTES = 512 * 1024
 PIPE_PATIENCE = 0.5
-"""Seconds that a pipe in the place of a file may be silent."""
+"""Seconds to wait for data from a pipe that is given in place of a file."""
 
 
 class Files(Protocol):
     """Where a project's files are read from."""
 
     def read(self, path: str, most: int) -> bytes:
-        """A file's first bytes, at most so many. Raises OSError, ValueError."""
+        """Read at most `most` bytes from the start of a file. Raises OSError or ValueError."""
         ...
 
     def has(self, path: str) -> bool:
-        """Whether there is anything of that name."""
+        """Return whether the path exists."""
         ...
 
     def is_file(self, path: str) -> bool:
-        """Whether it is a regular file."""
+        """Return whether the path is a regular file."""
         ...
 
 
@@ -51,8 +50,8 @@ class Disk:
     """This machine's file system."""
 
     def read(self, path: str, most: int) -> bytes:
-        """Pipes are read as far as somebody writes: one that is silent for a while is an OSError, so that a FIFO in the
-        place of a file holds nobody up."""
+        """Read a file or pipe. A pipe that stays silent for a while raises OSError, so that a FIFO in place of a file
+        cannot block the caller."""
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | os.O_NOCTTY)
         with open(descriptor, "rb", buffering=0) as file:
             if stat.S_ISREG(os.fstat(descriptor).st_mode):
@@ -62,7 +61,7 @@ class Disk:
             poll.register(descriptor, select.POLLIN | select.POLLHUP)
             while len(data) < most:
                 if not poll.poll(PIPE_PATIENCE * 1000):
-                    raise OSError(errno.ETIMEDOUT, "nobody writes into this pipe")
+                    raise OSError(errno.ETIMEDOUT, "timed out waiting for data from this pipe")
                 piece = os.read(descriptor, min(most - len(data), 1 << 20))
                 if not piece:
                     break
@@ -80,8 +79,8 @@ DISK = Disk()
 
 
 class MemoryDisk:
-    """Files that somebody handed over, by absolute path; no others are there. So a Compose file from elsewhere names
-    nothing of this machine."""
+    """A set of uploaded files, by absolute path. No other file exists, so an uploaded Compose file cannot read anything
+    from this machine."""
 
     def __init__(self, files: Mapping[str, bytes]) -> None:
         self._files = files
@@ -100,11 +99,11 @@ class MemoryDisk:
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """What the loading of a project starts from."""
+    """The inputs from which a project is loaded."""
 
     files: tuple[str, ...]
     directory: str
-    """Absolute: what relative paths of the files are resolved against."""
+    """The absolute directory against which the files' relative paths are resolved."""
     environment: Mapping[str, str]
 
 
@@ -115,10 +114,9 @@ def begin(
     environ: Mapping[str, str],
     disk: Files = DISK,
 ) -> Start:
-    """The start of the project that `files` describe, or of the one that is found where none are named.
+    """Determine the inputs of the project that `files` describe or, without files, of the one found by searching.
 
-    Raises ComposeErrors when there is no file, or one of variables is missing or malformed.
-    """
+    Raises ComposeErrors if there is no Compose file, or an env file is missing or malformed."""
     said = [Path(path).absolute() for path in env_files]
     first = _directory(files, project_directory)
     environment = load_environment(first, said, environ, disk)
@@ -132,7 +130,7 @@ def begin(
 
 
 def _directory(files: Sequence[Path | str], said: Path | None) -> str:
-    """The project's directory: as told, that of the first file, the working directory."""
+    """Return the project's directory: the given one, else that of the first file, else the working directory."""
     if said is not None:
         return str(said.absolute())
     for file in files:
@@ -142,8 +140,8 @@ def _directory(files: Sequence[Path | str], said: Path | None) -> str:
 
 
 def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path, ...]:
-    """The files to load when none were named: `COMPOSE_FILE`, or the default name and its override file in
-    `directory` or the nearest directory above that has one. Raises ComposeErrors when there are none."""
+    """Find the files to load when none were given: `COMPOSE_FILE`, or the default file and its override file in
+    `directory` or the nearest parent that has one. Raises ComposeErrors if there are none."""
     start = Path(directory).absolute()
     named = environ.get("COMPOSE_FILE", "")
     if named:
@@ -155,18 +153,18 @@ def find_files(directory: Path | str, environ: Mapping[str, str]) -> tuple[Path,
             override = next((place / name for name in OVERRIDE_FILES if (place / name).is_file()), None)
             return (main,) if override is None else (main, override)
     raise refusal(
-        f"no Compose file in {start} or above it: name one (-f, for a stack -c), or create {DEFAULT_FILES[0]}"
+        f"no Compose file in {start} or its parents: specify one (-f, or -c for a stack), or create "
+        f"{DEFAULT_FILES[0]}"
     )
 
 
 def load_environment(
     directory: Path | str, env_files: Sequence[Path | str], environ: Mapping[str, str], disk: Files = DISK
 ) -> dict[str, str]:
-    """The variables that files are filled in from: `environ` on top of the environment files (those of
-    `COMPOSE_ENV_FILES` when none are named, else `.env` in `directory`), and `PWD`.
+    """Return the variables for interpolation: `environ` and `PWD` merged over the env files. Without `env_files`, these
+    are the files in `COMPOSE_ENV_FILES`, else `.env` in `directory`.
 
-    Raises ComposeErrors for files that are named and missing, or malformed.
-    """
+    Raises ComposeErrors if a specified file is missing or a file is malformed."""
     paths = [str(Path(directory) / path) for path in env_files]
     if not paths:
         named = [part.strip() for part in environ.get("COMPOSE_ENV_FILES", "").split(",")]
@@ -182,18 +180,18 @@ def load_environment(
 
 
 def read_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Source:
-    """A file's text. Raises ComposeErrors that point at whoever named the file."""
+    """Read a file's text. Raises ComposeErrors that point to where the file was referenced."""
     return decode(read_bytes(path, asked_at, disk=disk), shown_path(path), str(Path(path).parent))
 
 
 def read_env_file(path: str, asked_at: Position | None, disk: Files = DISK) -> Source:
-    """The same for a file of variables, which is smaller."""
+    """Like `read_file`, for an env file, which has a lower size limit."""
     data = read_bytes(path, asked_at, MAX_ENV_BYTES, disk)
     return decode(data, shown_path(path), str(Path(path).parent), errors="surrogateescape")
 
 
 def read_bytes(path: str, asked_at: Position | None, limit: int = MAX_BYTES, disk: Files = DISK) -> bytes:
-    """A file's bytes, at most `limit`. Raises ComposeErrors."""
+    """Read a file of at most `limit` bytes. Raises ComposeErrors."""
     try:
         data = disk.read(path, limit + 1)
     except OSError as error:
@@ -208,6 +206,6 @@ def read_bytes(path: str, asked_at: Position | None, limit: int = MAX_BYTES, dis
 
 
 def shown_path(path: str) -> str:
-    """A path as messages show it: relative when it lies below the working directory."""
+    """Format a path for messages: relative if it is below the working directory."""
     relative = os.path.relpath(path)
     return path if relative.startswith("..") else relative

@@ -1,4 +1,4 @@
-"""The tree that all passes work on: YAML values that know where they were written."""
+"""The tree that all passes operate on: YAML values with their source positions."""
 
 from __future__ import annotations
 
@@ -13,11 +13,10 @@ T = TypeVar("T")
 
 
 class Node:
-    """One value with its place. Passes replace nodes and never change one that they did not make.
+    """One value with its source position. Passes replace nodes, and never modify a node that they did not create.
 
-    `value` is a scalar, a dict of nodes or a list of nodes. `keys` holds, for a mapping, where each key
-    stands. `tag` is `!reset`, `!override` or "". `via` names the variables that made the value.
-    """
+    `value` is a scalar, a dict of nodes or a list of nodes. For a mapping, `keys` holds the position of each key. `tag`
+    is `!reset`, `!override` or "". `via` names the variables that produced the value."""
 
     __slots__ = ("keys", "pos", "tag", "value", "via")
 
@@ -36,30 +35,30 @@ class Node:
         self.via = via
 
     def key_position(self, key: str) -> Position:
-        """Where `key` of this mapping was written; the mapping's own place if unknown."""
+        """Return the position of `key` in this mapping, or the mapping's own position if it is unknown."""
         if self.keys is not None:
             return self.keys.get(key, self.pos)
         return self.pos
 
     def get(self, key: str) -> Node | None:
-        """The value of `key` when this is a mapping that has it."""
+        """Return the value of `key`, or None if this is not a mapping that has it."""
         value = self.value
         return value.get(key) if isinstance(value, dict) else None
 
     def replaced(self, value: Scalar | dict[str, Node] | list[Node]) -> Node:
-        """The same place with another value."""
+        """Return a node with the same position and a different value."""
         return Node(value, self.pos, self.keys, self.tag, self.via)
 
     def having(self, entries: Mapping[str, Node]) -> Node:
-        """This mapping with these entries, too."""
+        """Return this mapping with these entries added."""
         return self.replaced({**mapping(self), **entries})
 
     def without(self, key: str) -> Node:
-        """This mapping without that entry."""
+        """Return this mapping without that entry."""
         return self.replaced({name: child for name, child in mapping(self).items() if name != key})
 
     def text(self) -> str:
-        """The value if it is a string, else ""."""
+        """Return the value if it is a string, and "" otherwise."""
         return self.value if isinstance(self.value, str) else ""
 
     def __repr__(self) -> str:
@@ -70,36 +69,36 @@ _TOKEN = re.compile(r"[^\s,\]}#]+")
 
 
 def written(node: Node) -> str:
-    """A plain scalar as it stands in its file: `1.0`, where the value is 1.0 and would print as 1."""
+    """Return a plain scalar as written in its file, such as `1.0` for a value that would print as 1."""
     line = node.pos.source.line(node.pos.line)
     token = _TOKEN.match(line, max(node.pos.column - 1, 0))
     return token.group() if token is not None else str(node.value)
 
 
 def mapping(node: Node | None) -> dict[str, Node]:
-    """The entries of a mapping node; an empty dict for anything else."""
+    """Return the entries of a mapping node, or an empty dict for anything else."""
     if node is not None and isinstance(node.value, dict):
         return node.value
     return {}
 
 
 def sequence(node: Node | None) -> list[Node]:
-    """The items of a sequence node; an empty list for anything else."""
+    """Return the items of a sequence node, or an empty list for anything else."""
     if node is not None and isinstance(node.value, list):
         return node.value
     return []
 
 
 def below(node: Node | None, *keys: str) -> Node | None:
-    """The value that these keys lead to; None where one of them is not there."""
+    """Return the value at this path of keys, or None if one of them is missing."""
     for key in keys:
         node = mapping(node).get(key)
     return node
 
 
 def changed(node: Node, pattern: str, change: Callable[[Node], Node]) -> Node:
-    """The tree with `change` made to each value at `pattern`: `services.*.build`, where `*` stands for every entry of
-    a mapping or a list."""
+    """Return the tree with `change` applied to each value that matches `pattern`, such as `services.*.build`. `*`
+    matches every entry of a mapping or list."""
     if not pattern:
         return change(node)
     step, _, rest = pattern.partition(".")
@@ -114,7 +113,7 @@ def changed(node: Node, pattern: str, change: Callable[[Node], Node]) -> Node:
 
 
 class Rules(Generic[T]):
-    """A table from such patterns to rules as a tree, which a pass walks beside the file's."""
+    """A table of path patterns and their rules, arranged as a tree that a pass walks in step with the file's tree."""
 
     __slots__ = ("children", "rule")
 
@@ -132,7 +131,7 @@ class Rules(Generic[T]):
 
 
 def plain(node: Node) -> object:
-    """The value without places, as `json.dumps` takes it."""
+    """Return the value without positions, in a form that `json.dumps` accepts."""
     value = node.value
     if isinstance(value, dict):
         return {key: plain(child) for key, child in value.items()}
@@ -142,7 +141,7 @@ def plain(node: Node) -> object:
 
 
 def type_name(value: object) -> str:
-    """The name of a value's type in the words of YAML's users."""
+    """Return the name of a value's type in YAML terms."""
     if value is None:
         return "null"
     if isinstance(value, bool):
@@ -155,7 +154,7 @@ def type_name(value: object) -> str:
 
 
 def child_path(path: str, key: str) -> str:
-    """`path.key`, with quotes round keys that hold dots or spaces."""
+    """Return `path.key`, quoting a key that contains dots or spaces."""
     if "." in key or " " in key or not key:
         key = f'"{key}"'
     return f"{path}.{key}" if path else key

@@ -41,7 +41,8 @@ class Typed(Mapping[str, P]):
         return repr(dict(self))
 
     def _value(self, name: str, node: Node) -> P:
-        """The shapes have checked everything: a failure here is reported all the same, at its place."""
+        """Build the typed value. The shapes have already validated it, but a failure is still reported at its
+        position."""
         from pydantic import ValidationError
 
         try:
@@ -55,7 +56,7 @@ class Typed(Mapping[str, P]):
 
 
 def _locate(node: Node, path: str, steps: Sequence[int | str]) -> tuple[Position, str]:
-    """Where the value at `steps` below `node` stands."""
+    """Return the position and dotted path of the value at `steps` below `node`."""
     for step in steps:
         child: Node | None = None
         if isinstance(step, str):

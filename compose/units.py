@@ -1,4 +1,4 @@
-"""Durations, sizes and numbers in the spellings that Compose takes and prints (those of Go)."""
+"""Parses and formats durations, sizes and numbers in the notation that Compose uses, which is Go's."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def parse_duration(text: str) -> int | None:
 
 
 def format_duration(nanoseconds: int) -> str:
-    """As Go prints it: `1h30m0s`, `1m0s`, `1.5s`, `500ms`, `0s`."""
+    """Format a duration as Go does: `1h30m0s`, `1m0s`, `1.5s`, `500ms`, `0s`."""
     return duration_text(nanoseconds)
 
 
@@ -28,19 +28,19 @@ def parse_size(text: str) -> int | None:
 
 
 def parse_integer(text: str) -> int | None:
-    """A whole number in base 10."""
+    """Parse a decimal integer; None if it is invalid."""
     return int(text) if re.fullmatch(r"[-+]?\d{1,30}", text) else None
 
 
 def parse_float(text: str) -> float | None:
-    """A decimal number."""
+    """Parse a decimal number; None if it is invalid."""
     if not re.fullmatch(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d{1,3})?", text):
         return None
     return float(text)
 
 
 def number_text(value: int | float) -> str:
-    """A number as Go's %v prints it: 1.5, 1, 100000, 1e+06, 1e-05."""
+    """Format a number as Go's %v does: 1.5, 1, 100000, 1e+06, 1e-05."""
     if isinstance(value, int):
         return str(value)
     if value != value or value in (float("inf"), float("-inf")):
@@ -60,7 +60,7 @@ def number_text(value: int | float) -> str:
 
 
 def _shortest(value: float) -> tuple[str, int]:
-    """The fewest significant digits that name `value`, and the power of ten of the first."""
+    """Return the fewest significant digits that identify `value`, and the power of ten of the first digit."""
     mantissa, _, exponent = repr(value).partition("e")
     whole, _, fraction = mantissa.partition(".")
     digits = whole + fraction

@@ -74,7 +74,7 @@ WRONG_FILES = {
     ),
     "cycle": (
         "services:\n  a: {image: busybox, depends_on: [b]}\n  b: {image: busybox, depends_on: [a]}\n",
-        ["depends_on: services wait for each other: a -> b -> a"],
+        ["depends_on: dependency cycle: a -> b -> a"],
     ),
     "undefined": (
         'services:\n  a: {image: busybox, networks: [x], volumes: ["data:/d"], secrets: [s]}\n',

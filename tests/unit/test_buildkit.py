@@ -51,7 +51,7 @@ def test_options() -> None:
     [
         ({}, "local", "output 'local' is not served"),
         ({"requestid": "frontend.lint"}, "", "frontend.lint is not served"),
-        ({"platform": "linux/amd64,linux/arm64"}, "", "one platform"),
+        ({"platform": "linux/amd64,linux/arm64"}, "", "multi-platform"),
         ({"context:x": "input:x"}, "", "build context x"),
     ],
 )

@@ -370,7 +370,7 @@ configs: {c: {content: "hi ${WHO}"}, v: {environment: TOKEN, template_driver: go
         ("shop_v", b"t"),
     ]
     assert specs.external_secrets == ("out",)
-    assert any("left out, no service uses it" in str(warning) for warning in specs.warnings)
+    assert any("skipped because no service uses it" in str(warning) for warning in specs.warnings)
 
 
 def test_missing_contents_are_errors_when_used(stack: Convert) -> None:
@@ -447,7 +447,7 @@ networks:
 def test_a_network_of_the_lan_needs_its_link(stack: Convert) -> None:
     service = "services: {a: {image: x, networks: [lan]}}\n"
     specs = stack(service + "networks: {lan: {driver: macvlan}}\n")
-    assert ["no part of your LAN" in warning.message for warning in specs.warnings] == [True]
+    assert ["not part of your LAN" in warning.message for warning in specs.warnings] == [True]
     assert specs.networks[0].driver.name == "overlay"
     lan = "{driver: macvlan, driver_opts: {parent: eth0}, ipam: {config: [{subnet: 192.168.1.0/24}]}}"
     specs = stack(service + f"networks: {{lan: {lan}}}\n")
@@ -592,7 +592,7 @@ def test_dnsrr_cannot_publish_in_ingress(stack: Convert) -> None:
 def test_two_services_cannot_publish_one_port(stack: Convert) -> None:
     text = "services:\n  a: {image: x, ports: ['80:80']}\n  b: {image: x, ports: ['81:1', '80:8080']}\n"
     with pytest.raises(
-        ComposeErrors, match=r":3:33: services.b.ports\[1\]: port 80/tcp is published by service a"
+        ComposeErrors, match=r":3:33: services.b.ports\[1\]: port 80/tcp is also published by service a"
     ):
         stack(text)
     stack("services: {a: {image: x, ports: ['80:80']}, b: {image: x, ports: ['80:80/udp']}}")
@@ -631,8 +631,8 @@ def test_good_names_of_images(stack: Convert, image: str) -> None:
         ("{schedule: '0 3 * *'}", "has 4 fields, not 5"),
         ("{schedule: {time_zone: UTC}}", '"cron" is missing'),
         ("{autoscale: {min: 5, max: 2, cpu: 0.5}}", '"min" 5 is above "max" 2'),
-        ("{autoscale: {max: 2}}", "needs what to scale by"),
-        ("{autoscale: {metric: x}}", '"metric" and "target" go together'),
+        ("{autoscale: {max: 2}}", "needs a scaling target"),
+        ("{autoscale: {metric: x}}", '"metric" and "target" must be used together'),
         ("{schedul: x}", 'did you mean "schedule"'),
         ("{rebalance: always}", "is not one of off, gentle"),
     ],
@@ -694,7 +694,7 @@ def test_a_service_is_built_after_those_that_it_is_built_on(stack, tmp_path):
     "other", ["{image: x}", "{build: {context: ., additional_contexts: {c: 'service:a'}}}"]
 )
 def test_a_base_that_cannot_be_built_first(stack, other):
-    with pytest.raises(ComposeErrors, match=r'compose.yml:\d+:\d+: .*has no "build" that can be done before'):
+    with pytest.raises(ComposeErrors, match=r'compose.yml:\d+:\d+: .*has no "build" that can run before'):
         stack(
             f"services:\n  a: {{build: {{context: ., additional_contexts: {{c: 'service:b'}}}}}}\n  b: {other}\n"
         )

@@ -94,12 +94,12 @@ def test_places_through_include_extends_and_override(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("", "compose.yml: the file is empty: it must hold services"),
-        ("[a]", "compose.yml:1:1: the file must hold a mapping with services"),
+        ("", "compose.yml: the file is empty: it must define services"),
+        ("[a]", "compose.yml:1:1: the file must contain a mapping with services"),
         ("services:\n\ta: 1", "compose.yml:2:1: tabs cannot indent YAML: use spaces"),
         ("a: 1\na: 2", 'compose.yml:2:1: key "a" is set twice in one mapping (first at compose.yml:1:1)'),
         ("a: *b", "compose.yml:1:4: alias *b has no anchor &b before it"),
-        ("a: &b [*b]", "compose.yml:1:8: alias *b stands inside its own anchor"),
+        ("a: &b [*b]", "compose.yml:1:8: alias *b is inside its own anchor"),
         ("1: a", 'compose.yml:1:1: key 1 is not a string: write "1" in quotes'),
         ("? [a]\n: b", "compose.yml:1:3: a mapping's key must be a string, not a collection"),
         ("a: !foo b", 'compose.yml:1:4: unknown tag "!foo": only !reset and !override are known'),
@@ -144,14 +144,14 @@ LAUGHS = "\n".join(
 LAUGHS_SMALL = "\n".join(LAUGHS.splitlines()[:5]) + "\nservices: {}"
 """Some 60,000 values once the aliases are followed."""
 HOSTILE = {
-    "laughs": (LAUGHS, "holds more than 150000 values"),
+    "laughs": (LAUGHS, "contains more than 150000 values"),
     "flow": ("a: " + "[" * 900, "nested more than 64 levels"),
     "deeper flow": ("a: " + "[" * 100_000, "nesting depth"),
     "maps": ("{a: " * 100_000, "nested more than 64 levels"),
     "blocks": ("\n".join(" " * n + "a:" for n in range(2000)), "nested more than 64 levels"),
     "large": ("a: " + "x" * 5_000_000, "larger than 4194304 bytes"),
     "wide": ("services:\n" + "".join(f"  s{n}: {{imge: x}}\n" for n in range(5_000)), "unknown key"),
-    "list": ("x: [" + "1," * 300_000 + "1]", "holds more than 150000 values"),
+    "list": ("x: [" + "1," * 300_000 + "1]", "contains more than 150000 values"),
     "nested variables": ("services: {a: {image: '" + "${A:-" * 5000 + "x" + "}" * 5000 + "'}}", "nested"),
     "dollars": ("services: {a: {image: '" + "${" * 100_000 + "'}}", "invalid interpolation"),
     "ports": (
@@ -164,7 +164,7 @@ HOSTILE = {
     "depth of extends": (
         "services:\n  s0: {image: x}\n"
         + "".join(f"  s{n}: {{extends: s{n - 1}}}\n" for n in range(900, 0, -1)),
-        "extends more than 100 services",
+        "chain of extended services is longer than 100",
     ),
 }
 
@@ -210,7 +210,7 @@ def test_missing_files_point_at_who_named_them(tmp_path: Path) -> None:
 def test_env_file_mistakes_point_into_the_file(tmp_path: Path) -> None:
     files = {"compose.yml": "services: {a: {image: x, env_file: e.env}}", "e.env": "A=1\nB C=2\n"}
     assert _problems(tmp_path, files) == [
-        'e.env:2:1: services.a.env_file[0]: variable name "B C" holds a space: write NAME=value'
+        'e.env:2:1: services.a.env_file[0]: variable name "B C" contains a space: write NAME=value'
     ]
 
 
@@ -220,7 +220,7 @@ def test_cycles_of_dependencies_are_named(tmp_path: Path) -> None:
         "  c: {image: x, depends_on: [a]}\n"
     )
     assert _problems(tmp_path, {"compose.yml": text}) == [
-        "compose.yml:4:30: services.c.depends_on: services wait for each other: a -> b -> c -> a"
+        "compose.yml:4:30: services.c.depends_on: dependency cycle: a -> b -> c -> a"
     ]
 
 
@@ -332,7 +332,7 @@ def test_many_includes_share_one_budget(tmp_path: Path) -> None:
     files["compose.yml"] = f"include: [{', '.join(files)}]\nservices: {{a: {{image: x}}}}\n"
     start = time.process_time()
     problems = _problems(tmp_path, files)
-    assert any("hold more than 400000 values together" in problem for problem in problems)
+    assert any("contain more than 400000 values in total" in problem for problem in problems)
     assert time.process_time() - start < 15.0
 
 
@@ -375,7 +375,7 @@ def test_variables_can_stay_in_place(tmp_path: Path) -> None:
 
 def test_names_of_one_letter_are_no_volumes(tmp_path: Path) -> None:
     project = _load(tmp_path, {"compose.yml": "services: {a: {image: x, volumes: ['v:/data']}}"})
-    assert "taken for a Windows drive" in project.warnings[0].message
+    assert "treated as a Windows drive" in project.warnings[0].message
 
 
 def test_a_pipe_that_nobody_writes_into_holds_nobody_up(tmp_path: Path) -> None:
@@ -383,7 +383,7 @@ def test_a_pipe_that_nobody_writes_into_holds_nobody_up(tmp_path: Path) -> None:
     problems = _problems(
         tmp_path, {"compose.yml": "include: [pipe]\nservices: {a: {image: x, env_file: [./pipe]}}\n"}
     )
-    assert any("nobody writes into this pipe" in problem for problem in problems)
+    assert any("timed out waiting for data from this pipe" in problem for problem in problems)
 
 
 def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
@@ -410,20 +410,20 @@ def test_a_pipe_with_a_writer_is_read(tmp_path: Path) -> None:
         ),
         (
             "services:\n  a: {image: x}\n  volumes:\n    data:\n",
-            '3:3: services.volumes: "volumes" is no service: to name the volumes of the project, write it without '
+            '3:3: services.volumes: "volumes" is not a service: to define the project\'s volumes, write it without '
             "indentation",
         ),
         (
             "services:\n  a:\n    image: @x\n",
-            '3:12: invalid YAML: a value that begins with @ has to stand in quotes: "@..."',
+            '3:12: invalid YAML: a value that begins with @ must be quoted: "@..."',
         ),
         (
             "services:\n  a:\n    image: `x`\n",
-            '3:12: invalid YAML: a value that begins with ` has to stand in quotes: "`..."',
+            '3:12: invalid YAML: a value that begins with ` must be quoted: "`..."',
         ),
         (
             "services:\n  a:\n    image:\N{NO-BREAK SPACE}x\n    tty: true\n",
-            "3:11: invalid YAML: there is a special space (U+00A0): put an ordinary one in its place",
+            "3:11: invalid YAML: found a special space character (U+00A0): replace it with a normal space",
         ),
         (
             "services: {a: {image: x, volumes: [{type: tmpfs, target: /t, tmpfs: {size: 1.5}}]}}",
@@ -474,7 +474,7 @@ def test_the_yaml_form_leaves_out_what_older_readers_refuse(tmp_path: Path) -> N
 @pytest.mark.parametrize(
     ("text", "way_out"),
     [
-        ("web: {image: x}", 'services stand under "services:"'),
+        ("web: {image: x}", 'services belong under "services:"'),
         ("services: {a: {image: x, update_config: {}}}", 'write "deploy.update_config"'),
         ("services: {a: {image: '${TAG'}}", "close ${ with }"),
         ("services: {a: {image: '${IMAGE}'}}", "${IMAGE} is empty"),

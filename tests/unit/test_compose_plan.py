@@ -274,7 +274,7 @@ def test_autoscaled_replicas_are_left_alone() -> None:
 
 def test_cycles_are_named() -> None:
     desired = _desired(_service("a", needs=("b",)), _service("b", needs=("a",)))
-    with pytest.raises(Invalid, match="services wait for each other: shop_a -> shop_b -> shop_a"):
+    with pytest.raises(Invalid, match="dependency cycle: shop_a -> shop_b -> shop_a"):
         plan_stack(desired, StackState(), False)
 
 

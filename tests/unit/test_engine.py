@@ -55,7 +55,7 @@ def test_status_codes(error: PyswarmError, status: int) -> None:
             {"TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "floppy"}]}}},
             r"TaskTemplate.ContainerSpec.Mounts\[0\].Type: unknown value 'floppy': choose one of bind",
         ),
-        ({"TaskTemplate": {"PluginSpec": {}}}, "plugins are not run as services"),
+        ({"TaskTemplate": {"PluginSpec": {}}}, "plugin services are not supported"),
         ({"TaskTemplate": {"Networks": [{}]}}, r"TaskTemplate.Networks\[0\].Target is missing"),
         ({"EndpointSpec": {"Ports": [{"Protocol": "icmp"}]}}, r"EndpointSpec.Ports\[0\].Protocol"),
         ({"UpdateConfig": {"Delay": "1s"}}, "UpdateConfig.Delay must be a whole number"),

@@ -23,7 +23,7 @@ def test_the_first_free_port_of_a_range() -> None:
         ports = [int(each["HostPort"]) for each in found["PortBindings"]["80/tcp"]]
         assert first + taken <= ports[0] < ports[1] <= first + 20 and ports[2] == 8080
         if taken:
-            with pytest.raises(Conflict, match="are taken"):
+            with pytest.raises(Conflict, match="are in use"):
                 settled(_asked(f"{first}-{first}"))
-    with pytest.raises(Invalid, match="no range of ports"):
+    with pytest.raises(Invalid, match="not a valid port range"):
         settled(_asked("9-8"))

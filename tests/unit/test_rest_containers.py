@@ -172,7 +172,7 @@ async def test_a_pull_that_fails_at_once_is_an_error_and_a_later_one_a_line(tmp_
         async with rest.http.post("/images/web/push?tag=1") as response:
             lines = [json.loads(line) for line in (await response.text()).splitlines()]
         assert lines[-1]["error"] == "log in: `docker login x`"
-        assert "name an image" in (await rest("POST", "/images/create", status=400))["message"]
+        assert "specify an image" in (await rest("POST", "/images/create", status=400))["message"]
 
 
 @pytest.mark.parametrize(
