@@ -113,6 +113,11 @@ class ServiceContext:
         """The volume that the service's tasks have one after the other, never two at a time."""
         return one_at_a_time(self.view, self.service)
 
+    @property
+    def starts_first(self) -> bool:
+        """Whether an update starts new tasks before it stops the old ones."""
+        return rollout_config(self.service).order == "start-first" and not self.alone
+
     @cached_property
     def waiting_for(self) -> Reason | None:
         return unmet(self.view, self.service)
@@ -198,7 +203,7 @@ def _hand_over(context: ServiceContext, slot: Slot) -> None:
     best = next((t for t in reversed(clean) if running(t)), None)
     if best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
-    elif context.alone and any(map(holds_resources, clean)):
+    elif context.alone and any(holds_resources(t) and t.desired_state > TaskState.READY for t in clean):
         keep = clean  # scaled to one while an update started first
     else:
         old = next((t for t in reversed(tasks) if running(t)), None)
@@ -297,6 +302,8 @@ def release(context: ServiceContext, slot: Slot) -> None:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
             continue
         start = max(task.not_before, _stopped_by(context, slot, task))
+        if start <= context.now and not context.waiting_for and blocked_by(context, slot, task):
+            start = _NEVER  # `update` stops the old task once this one is prepared
         if start > context.now:
             if start < _NEVER:
                 context.wake_at(("slot", slot.key), start)
@@ -307,6 +314,13 @@ def release(context: ServiceContext, slot: Slot) -> None:
             context.put(slot, replace(task, desired_state=target, waiting_for="", waiting_reason=None))
         elif not same(task_waiting(task), waiting):
             context.put(slot, with_waiting(task, waiting, context.now))
+
+
+def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
+    """Return the outdated running tasks that a stop-first update has to stop before `task` may start."""
+    if context.starts_first or task.rollout == "moving" or not context.clean(task):
+        return []
+    return [old for old in slot.live if running(old) and not context.clean(old)]
 
 
 def _may_have_to_wait(slot: Slot, task: Task) -> bool:
@@ -326,7 +340,7 @@ def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
             return _NEVER
         grace = old.spec.container.stop_grace_period
         patience = max(STOP_TIMEOUT, (GRACE_PERIOD if grace is None else grace) + KILL_MARGIN)
-        latest = max(latest, task.meta.created_at + patience)
+        latest = max(latest, max(task.meta.created_at, task.not_before) + patience)
     return latest
 
 

@@ -6,6 +6,9 @@ until it has been RUNNING for `delay`, and at most `parallelism` are. One that e
 before it, is a failure of the update (its successors carry `failed`); when failures over slots to replace exceed the
 ratio, the failure action is taken. When the slots are all done and monitored, the update is complete.
 
+A stop-first update stops the old task only when the new one is prepared: its image is on the node and its mounts,
+secrets and networks are in place. A slow or failing pull therefore causes no downtime.
+
 Nothing waits for what cannot come: a task in an empty place that fits nowhere holds nobody up and is nobody's failure,
 and nothing that runs is stopped for a successor that would fit nowhere. An update that was paused since nothing got
 further goes on by itself when something can.
@@ -24,6 +27,7 @@ from manager.orchestrator.slots import (
     ROLLED_OUT,
     ServiceContext,
     Slot,
+    blocked_by,
     create,
     failed_rollout,
     monitor_period,
@@ -77,7 +81,8 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
         if not todo:
-            _make_room(context, slots)  # for what the last update has left waiting
+            _switch_over(context, (*slots, *resting))  # for what the last update has left waiting
+            _make_room(context, slots)
             return
         status = _begin(context, len(todo), status)
     assert status is not None
@@ -94,6 +99,7 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     for task in stuck:
         _give_up_waiting(context, (*slots, *resting), task)
     waiting = [task for task in flights if task not in stuck]
+    _switch_over(context, (*slots, *resting))
     if _make_room(context, slots):
         return
     obstacle = _start_next(context, todo, len(waiting))
@@ -121,11 +127,15 @@ def _can_go_on(
     context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot], status: UpdateStatus
 ) -> bool:
     """Whether what held up a paused update is over: all that it started runs, and there is a place for the next."""
+    for slot in (*slots, *resting):
+        task = _in_flight(context, slot, status)
+        if task is not None and _ready_to_switch(context, slot, task):
+            return True
     flights = (_in_flight(context, slot, status) for slot in (*slots, *resting))
     if any(task is not None and not running(task) for task in flights):
         return False
     todo = [slot for slot in slots if _outdated(context, slot)]
-    start_first, room = _start_first(context), CapacityCheck(context)
+    start_first, room = context.starts_first, CapacityCheck(context)
     if not todo or any(not _obstacle(context, room, slot, start_first) for slot in todo):
         return True
     context.wake_at(context.service_key, context.now + PAUSED_LOOK)
@@ -305,7 +315,7 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
         return None
     places = len(todo) if parallelism == 0 else max(0, parallelism - in_flight)
     _record_exclusive_volume(context)
-    start_first, room, obstacle = _start_first(context), CapacityCheck(context), None
+    start_first, room, obstacle = context.starts_first, CapacityCheck(context), None
     started = 0
     turns = sorted(todo, key=_most_broken_first) if places else []
     for slot in _placeless_last(turns, room) if start_first else turns:
@@ -369,15 +379,41 @@ def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
     else:
         new = create(context, slot, "replacing" if slot.runs else "filling")
+        keep_running = start_first or _prepares_early(context)
         for task in slot.live:
-            if task.id != new.id and not (start_first and running(task)):
+            if task.id != new.id and not (keep_running and running(task)):
                 context.say(slot, task, TaskState.SHUTDOWN)
     release(context, slot)
 
 
-def _start_first(context: ServiceContext) -> bool:
-    """Whether the next tasks start before the old ones stop."""
-    return rollout_config(context.service).order == "start-first" and not context.alone
+def _prepares_early(context: ServiceContext) -> bool:
+    """Return whether a new task can be prepared while the old one runs. It cannot if both need the same writable
+    layer (a standalone container) or the same fixed address."""
+    spec = context.service.spec
+    return not spec.standalone and not any(each.addresses or each.mac_address for each in spec.task.networks)
+
+
+def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
+    """Return whether only the slot's old task keeps this one from starting."""
+    prepared = task.desired_state == task.status.state == TaskState.READY
+    due = task.not_before <= context.now and not context.waiting_for
+    return prepared and due and bool(blocked_by(context, slot, task))
+
+
+def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
+    """Stop each old task whose stop-first successor is prepared. The successor starts when the old task has exited."""
+    for slot in slots:
+        task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
+        if task is not None:
+            _stop_for(context, slot, task, blocked_by(context, slot, task))
+
+
+def _stop_for(context: ServiceContext, slot: Slot, successor: Task, old: Sequence[Task]) -> None:
+    for task in old:
+        context.say(slot, task, TaskState.SHUTDOWN)
+    # The old task's time to stop counts from now, however long the successor has been waiting.
+    context.put(slot, replace(successor, not_before=max(successor.not_before, context.now)))
+    release(context, slot)
 
 
 def _record_exclusive_volume(context: ServiceContext) -> None:
@@ -388,8 +424,11 @@ def _record_exclusive_volume(context: ServiceContext) -> None:
 
 
 def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
-    """Where a start-first task finds no place beside the one that it is to follow, it takes that one's: while the
-    update waits for it, and later, one after the other, for those that it has given up waiting for."""
+    """Stop an old task whose successor does not fit next to it but would fit in its place.
+
+    Successors that the update has given up waiting for get their turn one at a time.
+    Returns whether a task was stopped.
+    """
     room, made = CapacityCheck(context), False
     for slot in slots:
         heir = _waits_beside(context, slot)
@@ -397,18 +436,21 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
         if heir is None or not old:
             continue
         late = heir.rollout == "failed" or held_up(context.service)
-        if not room.beside(slot) or room.without(slot) or (late and (made or any(map(_coming, slots)))):
+        crowded = heir.status.state == TaskState.NEW or room.beside(
+            slot
+        )  # NEW: the network has no free address
+        if not crowded or room.without(slot) or (late and (made or any(map(_coming, slots)))):
             context.wake_at(context.service_key, context.now + PAUSED_LOOK)
             continue
-        _record_stop_first(context, task_error(heir.status))
+        if context.starts_first:
+            _record_stop_first(context, task_error(heir.status))
         made = True
-        for task in old:
-            context.say(slot, task, TaskState.SHUTDOWN)
+        _stop_for(context, slot, heir, old)
     return made
 
 
 def _waits_beside(context: ServiceContext, slot: Slot) -> Task | None:
-    """The start-first task that finds no place. Where the present spec has failed, what runs is not stopped for it."""
+    """Return the slot's successor if no node has room for it, unless the current spec has already failed here."""
     for task in slot.live:
         if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):
             failed = any(context.clean(t) and t.status.state in SELF_ENDED for t in slot.tasks)

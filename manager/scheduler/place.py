@@ -122,8 +122,12 @@ class Placer:
         *,
         preferences: Sequence[str] = (),
         strategy: str = "",
+        replaced: Mapping[str, int] | None = None,
         now: float,
     ) -> None:
+        """`replaced` counts, by node id, the running tasks that this group replaces. They still hold resources, but
+        are left out of the ranking, so that an update keeps the spread even."""
+        self._replaced = replaced or {}
         self.reasons: Counter[Reason] = Counter()
         self._view = view
         self._usage = usage
@@ -133,7 +137,7 @@ class Placer:
         self._last: str | None = None
         if preferences:
             self._pool: _Pool = self._tree(eligible, preferences)
-        elif strategy == "binpack":
+        elif strategy == "binpack" or replaced:
             self._pool = _Ranked(eligible, self._rank)
         else:
             counts = usage.service_counts(request.service_id)
@@ -161,7 +165,8 @@ class Placer:
 
     def _spread_rank(self, node_id: str) -> Rank:
         own = self._usage.service_counts(self._request.service_id).get(node_id, 0)
-        return (self._failing(node_id), own, self._usage.load(node_id).total)
+        leaving = self._replaced.get(node_id, 0)
+        return (self._failing(node_id), own - leaving, self._usage.load(node_id).total - leaving)
 
     def _binpack_rank(self, node_id: str) -> Rank:
         load = self._usage.load(node_id)
@@ -177,7 +182,8 @@ class Placer:
     def _tree(self, eligible: Mapping[str, None], preferences: Sequence[str]) -> _Pool:
         counts = self._usage.service_counts(self._request.service_id)
         members = [
-            (branches_of(node, preferences), node.id, counts.get(node.id, 0)) for node in self._view.nodes()
+            (branches_of(node, preferences), node.id, counts.get(node.id, 0) - self._replaced.get(node.id, 0))
+            for node in self._view.nodes()
         ]
         return self._level(members, eligible, 0)
 

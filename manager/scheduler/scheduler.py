@@ -188,6 +188,7 @@ class Scheduler:
             eligible,
             preferences=[preference.spread_descriptor for preference in placement.preferences],
             strategy=placement.strategy,
+            replaced=_replaced(view, tasks),
             now=now,
         )
         for number, task in enumerate(tasks):
@@ -276,6 +277,13 @@ def _group(task: Task) -> object:
     if not task.service_id or task.slot_volumes:
         return task.id
     return (task.spec_version, task.endpoint)
+
+
+def _replaced(view: View, tasks: Iterable[Task]) -> Counter[str]:
+    """Count, by node id, the running tasks that an update replaces with these."""
+    successors = (task for task in tasks if task.rollout in ("replacing", "failed"))
+    old = (each for task in successors for each in view.tasks_of_slot(task))
+    return Counter(each.node_id for each in old if running(each) and wanted(each))
 
 
 def _has_made_room(view: View, task: Task) -> bool:

@@ -23,7 +23,7 @@ from pyswarm.objects import (
     alive,
     volume_name,
 )
-from pyswarm.specs import update_config
+from pyswarm.specs import Resources, update_config
 from pyswarm.validation.constraints import node_matches
 
 STOP_TIMEOUT = 60.0
@@ -470,10 +470,27 @@ def _updates(before: World, after: World, changed: Mapping[str, tuple[Object | N
                 len(waiting) <= config.parallelism,
                 f"{len(waiting)} slots of {service.spec.name} wait for the update, {config.parallelism} may",
             )
+        for old in alone:
+            _successor_is_prepared(old, mates, before)
         if config.order == "start-first" and status.stop_first is None:
             raise Violated(
                 f"start-first stopped a task with no successor running: {[show(t) for t in alone]}"
             )
+
+
+def _successor_is_prepared(old: Task, mates: list[Task], before: World) -> None:
+    """An update stops a running task only when its successor is prepared on its node, or may have found no room next
+    to it: it had no node before this commit, or asks for something scarce."""
+    successors = [t for t in mates if live(t) and slot_of(t) == slot_of(old) and t.rollout != "moving"]
+    for task in successors:
+        unplaced = before.tasks.get(task.id, task).status.state < TaskState.ASSIGNED
+        scarce = (
+            task.spec.resources.reservations != Resources()
+            or task.spec.placement.max_replicas
+            or any(port.publish_mode == "host" for port in task.endpoint.ports)
+        )
+        prepared = task.status.state >= TaskState.READY
+        require(prepared or unplaced or bool(scarce), "{} was stopped for the unprepared {}", old, task)
 
 
 def _nothing_stops_for_nothing(
@@ -512,7 +529,7 @@ def _after_its_predecessor(old: Task | None, new: Task, mates: list[Task], world
     started = new.desired_state in (TaskState.RUNNING, TaskState.COMPLETE)
     if not started or (old is not None and old.desired_state >= TaskState.RUNNING) or not live(new):
         return
-    if now - new.meta.created_at >= STOP_TIMEOUT:
+    if now - max(new.meta.created_at, new.not_before) >= STOP_TIMEOUT:
         return
     for mate in mates:
         if slot_of(mate) != slot_of(new) or mate.id == new.id or wanted(mate) or not _holds(mate):

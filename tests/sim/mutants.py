@@ -136,6 +136,9 @@ MUTANTS: dict[str, Bug] = {
     "slot numbers in use are given again": _set(replicated, "new_slots", _remove_too_many),
     "an update ignores its parallelism": _set(update, "_in_flight", _always(None)),
     "start-first stops the old task at once": _set(update, "_replace", _replace_at_once),
+    "stop-first stops the old task before the new one has its image": _set(
+        update, "_prepares_early", _always(False)
+    ),
     "an update does not see its failures": _both(
         _set(update, "failed_rollout", _always(False)),
         _set(update, "_stuck", _always([])),
