@@ -1,76 +1,128 @@
-"""Stops what goes on elsewhere when this node is cut off, so that there are never two.
+"""Fencing: a node that has lost contact with the managers stops the tasks that will fail over to another node.
 
-A volume with `failover` is used on another node when its home has been away for so long. The managers count from when
-they miss this node; it counts from when it last heard of them, which is earlier, and stops the tasks with such a volume
-after half the time. The moment is kept in a file, for an agent that is restarted meanwhile.
+A volume with `failover` is taken over when its home node has been down for that long. The managers count from when they
+miss the node. The node counts from when it last heard from them, which is earlier: after half the time the agent stops
+the tasks gracefully. Shortly before the time is up, `node_agent.fence_watchdog` kills what still runs, so that the
+fence also holds when the agent is stopped or hangs.
 """
 
 from __future__ import annotations
 
 import asyncio
-import time
+import json
+import os
+import signal
+import subprocess
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
+from node_agent import fence_watchdog
+from node_agent.fence_watchdog import FENCED, HEARD, LOCK, Fenced, uptime
 from pyswarm.clock import in_step
+from pyswarm.errors import PyswarmError
+from pyswarm.host import supervisor
+from pyswarm.host.daemons import wait_for
 from pyswarm.objects import Task, TaskState, Volume, volume_name
 
-LOOK = 5.0
-"""Seconds between looks at how long it has been."""
+CHECK_PERIOD = 5.0
+STOP_AFTER, GRACE, KILL_AFTER = 0.5, 0.25, 0.9
+"""Shares of `failover`: when the agent stops a task, how long the task may take, and when the watchdog kills it."""
 
 
 class Fence:
-    """Knows when a manager was last heard of."""
+    """Knows when a manager last answered, and keeps the watchdog informed and running."""
 
     def __init__(
         self,
-        heard: Path,
+        directory: Path,
         tasks: Callable[[], Mapping[str, Task]],
         volumes: Callable[[], Iterable[Volume]],
         stop: Callable[[str, float], None],
+        kill_command: Callable[[Task], list[str]],
     ) -> None:
-        """`heard` is a file that does not outlive a reboot; `stop` ends a task, by force after so many seconds."""
-        self._heard = heard
+        """`directory` outlives the agent but not a reboot. `stop` stops a task, by force after the given seconds."""
+        self._directory = directory
         self._tasks = tasks
         self._volumes = volumes
         self._stop = stop
-        self._since = _now()
+        self._kill_command = kill_command
+        self._changed = asyncio.Event()
+        self._listed: Mapping[str, Fenced] | None = None
+        self._watchdog: subprocess.Popen[bytes] | None = None
+        self._since = uptime()
         with suppress(OSError, ValueError):
-            self._since = float(heard.read_text())
+            self._since = float((directory / HEARD).read_text())
 
     def hear(self) -> None:
-        """A manager has answered."""
-        self._since = _now()
-        fresh = self._heard.with_suffix(".new")
-        fresh.write_text(str(self._since))
-        fresh.replace(self._heard)
+        """Note that a manager has answered."""
+        self._since = uptime()
+        self._write(HEARD, str(self._since))
+
+    def task_changed(self) -> None:
+        """Check now, so that the watchdog knows a task before its container starts."""
+        self._changed.set()
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(in_step(LOOK))
-            self.look()
+            self._changed.clear()
+            self.check()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(in_step(CHECK_PERIOD)):
+                    await self._changed.wait()
 
-    def look(self) -> None:
-        """Stop what may be started elsewhere soon."""
-        concerned = [volume for volume in self._volumes() if volume.spec.failover is not None]
-        if concerned:
-            for id, patience in to_stop(self._tasks().values(), concerned, _now() - self._since):
-                self._stop(id, patience / 4)
+    def check(self) -> None:
+        """Stop the tasks that may soon start elsewhere, and list all fenced tasks for the watchdog."""
+        volumes = [volume for volume in self._volumes() if volume.spec.failover is not None]
+        tasks = self._tasks() if volumes else {}
+        for id, failover in to_stop(tasks.values(), volumes, uptime() - self._since):
+            self._stop(id, failover * GRACE)
+        fenced: dict[str, Fenced] = {}
+        for id, failover in failover_times(tasks.values(), volumes):
+            with suppress(PyswarmError):  # its runtime is not installed, so it never starts
+                fenced[id] = {"limit": failover * KILL_AFTER, "kill": self._kill_command(tasks[id])}
+        self._arm(fenced)
+
+    def disarm(self) -> None:
+        """Stop the watchdog, once no container is left."""
+        (self._directory / FENCED).unlink(missing_ok=True)
+        if pid := supervisor.holder(self._directory / LOCK):
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGTERM)
+            wait_for(lambda: not supervisor.holder(self._directory / LOCK), CHECK_PERIOD)
+
+    def _arm(self, fenced: Mapping[str, Fenced]) -> None:
+        if fenced != self._listed:
+            self._write(HEARD, str(self._since))
+            self._write(FENCED, json.dumps(fenced))
+            self._listed = fenced
+        running = self._watchdog is not None and self._watchdog.poll() is None
+        if fenced and not running and not supervisor.holder(self._directory / LOCK):
+            self._watchdog = subprocess.Popen(
+                [sys.executable, "-m", fence_watchdog.__name__, str(self._directory)],
+                stdin=subprocess.DEVNULL,
+                start_new_session=True,
+                cwd="/",
+            )
+
+    def _write(self, name: str, text: str) -> None:
+        fresh = self._directory / f"{name}.new"
+        fresh.write_text(text)
+        fresh.replace(self._directory / name)
 
 
-def to_stop(tasks: Iterable[Task], volumes: Iterable[Volume], away: float) -> Iterable[tuple[str, float]]:
-    """The tasks that have to end when no manager was heard of for so long, each with its volume's `failover`."""
+def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable[tuple[str, float]]:
+    """Yield the id of each task that can fail over, with the shortest `failover` of its volumes."""
     limits = {v.spec.name: v.spec.failover for v in volumes if v.spec.failover is not None}
     for task in tasks:
         if not task.slot or task.status.state > TaskState.RUNNING:
             continue
         names = (volume_name(task, mount) for mount in task.spec.container.mounts)
-        own = [limits[name] for name in names if name in limits]
-        if own and away > min(own) / 2:
+        if own := [limits[name] for name in names if name in limits]:
             yield task.id, min(own)
 
 
-def _now() -> float:
-    """Of the machine's clock that nobody sets, and that goes on while it sleeps."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
+def to_stop(tasks: Iterable[Task], volumes: Iterable[Volume], away: float) -> Iterable[tuple[str, float]]:
+    """Return those of `failover_times` that must stop after `away` seconds without contact."""
+    return [(id, failover) for id, failover in failover_times(tasks, volumes) if away > failover * STOP_AFTER]

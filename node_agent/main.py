@@ -63,7 +63,7 @@ from pyswarm.host.limits import (
 )
 from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
 from pyswarm.host.spans import timed, write_on_signal
-from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState
+from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate
 from pyswarm.specs import NodeSpec
 from pyswarm.status import docker_socket
 from pyswarm.transport import pki
@@ -153,11 +153,19 @@ class Agent:
             storage=timed(self._storage, SPANS),
             network=timed(self._network, SPANS),
             clock=self._clock,
-            report=self._outbox.put,
+            report=self._report,
         )
         self._fence = Fence(
-            self._paths.run / "heard", self._worker.tasks, self._worker.volumes, self._worker.end
+            self._paths.run,
+            self._worker.tasks,
+            self._worker.volumes,
+            self._worker.end,
+            self._runtime.kill_command,
         )
+
+    def _report(self, update: TaskStatusUpdate) -> None:
+        self._outbox.put(update)
+        self._fence.task_changed()
 
     def _stillness(self) -> VolumeFreezer:
         return VolumeFreezer(self._paths.run / "still", self._storage.uses.of, self._worker)
@@ -276,6 +284,7 @@ class Agent:
             wireguard_key=self._network.wireguard_key,
             subnets=self._network.machine_subnets(),
             volumes=self._storage.uses.held(),
+            inherited_volumes=self._storage.uses.inherited(self._config.node_id),
         )
 
     def _keep(self, **changes: Any) -> None:
@@ -447,6 +456,8 @@ class Agent:
         """Take down every container and all that belongs to it; with `purge`, volumes and images too."""
         async with self._worker:
             await self._worker.remove_all()
+        self._fence.disarm()
+        self._storage.uses.mark_left(self._config.node_id)
         await self._images.stop(remove=purge)
         self._runtime.remove_parent()
         self._runtime.close()

@@ -175,6 +175,8 @@ class NodeDescription(Message):
     where volumes are, and of stacks that were removed."""
     docker_socket: bool = False
     """Whether a Docker of its own answers at /var/run/docker.sock."""
+    inherited_volumes: StrMap = field(default_factory=dict[str, str])
+    """Volumes that the machine kept when it left a cluster, each with the node id that the machine had then."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -531,6 +533,16 @@ class VolumeBackups(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RemovedNode(Message):
+    """What a volume remembers of a home node that was removed from the cluster."""
+
+    id: str
+    hostname: str = ""
+    down_since: float = 0.0
+    """No manager has answered the node after this time. It may run on until its fence stops its tasks."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Volume(Message):
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -558,6 +570,8 @@ class Volume(Message):
     """Why its last move or restore failed."""
     copy_reason: Reason | None = None
     """Why there are fewer or older copies than the spec asks for."""
+    removed_home: RemovedNode | None = None
+    """Set when the home node is removed from the cluster; outdated once `node_id` is another node."""
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -278,9 +279,11 @@ def join(
 def leave(force: bool, purge: bool) -> None:
     """Leave the cluster. This stops the node's containers and deletes its cluster state."""
     from cli.machine import leaving
+    from cli.pruning import confirm_loss
 
     app = current_app()
-    for untold in leaving.leave(app.state_dir, app.run_dir, force=force, purge=purge):
+    announce = partial(confirm_loss, force=force)
+    for untold in leaving.leave(app.state_dir, app.run_dir, force=force, purge=purge, announce=announce):
         warn(untold)
     click.echo("Node left the swarm.")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal
@@ -26,12 +27,11 @@ from cli.output import inspection, pretty, rows
 from cli.output.table import formatted
 from cli.output.wrap import paragraph
 from cli.parsing import values
+from cli.pruning import confirm_loss
 from engine_api import structs
 from pyswarm.errors import Invalid
-from pyswarm.objects import Node
-from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
-from pyswarm.status.wording import advice
+from pyswarm.objects import Node, NodeState
+from pyswarm.status import data_loss
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -137,37 +137,15 @@ async def update(
     spec = replace(found.spec, labels={**labels, **values.pairs(label_add)})
     spec = replace(spec, **{k: v for k, v in (("availability", availability), ("role", role)) if v})
     await node_settings.change(client, replace(found, spec=spec), own)
+    draining = spec.availability == "drain" != found.spec.availability
+    tasks = await client.tasks([("node", found.id)]) if draining else ()
     if spec != found.spec or not any(own.values()):
         await client.update(found, spec)
     click.echo(name)
-    if spec.availability == "drain" != found.spec.availability:
-        for text in await _staying(client, found):
+    if draining:
+        nodes, volumes, services = await asyncio.gather(client.nodes(), client.volumes(), client.services())
+        for text in data_loss.drain_notices(found, nodes, volumes, services, tasks):
             warn(text)
-
-
-async def _staying(client: Client, node: Node) -> Sequence[str]:
-    """Describe what happens to each service with a volume on a drained node: it moves with the volume, or waits."""
-    here = {each.spec.name: each for each in await client.volumes() if each.node_id == node.id}
-    names = {each.id: each.description.hostname for each in await client.nodes()} if here else {}
-    told: list[str] = []
-    for service in await client.services() if here else ():
-        mounts = (
-            m.source for m in service.spec.task.container.mounts if m.type == "volume" and m.source in here
-        )
-        volume = here.get(next(mounts, ""))
-        if volume is None or service.spec.mode.kind != "replicated":
-            continue
-        if volume.move is not None:
-            told.append(
-                f"{service.spec.name} moves to {names[volume.move.to]}, with its volume {volume.spec.name}"
-            )
-            continue
-        host = node.description.hostname
-        waiting = reason(
-            Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DRAINED), node=host, volume=volume.spec.name
-        )
-        told.append(f"{service.spec.name} is {waiting}. {advice(waiting)}")
-    return told
 
 
 async def _roles(client: Client, names: Sequence[str], role: Literal["worker", "manager"]) -> None:
@@ -213,9 +191,17 @@ async def demote(client: Client, nodes: tuple[str, ...]) -> None:
 @click.option("-f", "--force", is_flag=True, help="Force remove a node from the cluster.")
 @connected
 async def remove(client: Client, nodes: tuple[str, ...], force: bool) -> None:
-    """Remove one or more nodes from the cluster."""
+    """Remove one or more nodes from the cluster.
+
+    The volumes that live on a node are named first; at a terminal you are asked to confirm. If a machine has joined
+    again, its name means its previous node, the one that is down.
+    """
 
     async def one(ref: str) -> None:
-        await client.remove("node", (await client.get(Node, ref)).id, force=force)
+        known, volumes, services = await asyncio.gather(client.nodes(), client.volumes(), client.services())
+        found = await client.get(Node, data_loss.node_to_remove(known, ref))
+        if force or found.status.state != NodeState.READY:  # otherwise the manager refuses
+            confirm_loss(data_loss.removal_warnings(found, known, volumes, services), force=force)
+        await client.remove("node", found.id, force=force)
 
     await inspection.remove_each(nodes, one)

@@ -13,7 +13,7 @@ import contextlib
 import shutil
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -31,17 +31,27 @@ KEPT = ("volumes", "images", "images-conf")
 """What stays of the agent's state when a node leaves: data that people may want again."""
 
 
-def leave(state: Path, run: Path, *, force: bool, purge: bool = False) -> Sequence[str]:
+def leave(
+    state: Path,
+    run: Path,
+    *,
+    force: bool,
+    purge: bool = False,
+    announce: Callable[[Sequence[str]], object] = list,
+) -> Sequence[str]:
     """Take this node out of its cluster: daemons ended, containers and networks gone, its identity deleted. Returns
     what the cluster could not be told, as sentences for people.
 
     Volumes and images stay below the state directory, unless `purge`. Raises Conflict on a manager without `force`.
+    `announce` gets a warning for each volume that `purge` deletes before anything changes, and may raise to cancel.
     """
+    doomed = _volume_warnings(state) if purge else ()
     try:
         config = nodeconfig.load(state)
     except NotFound:
         if not purge:
             raise
+        announce(doomed)
         tmpfs.remove(run)
         shutil.rmtree(state, ignore_errors=True)
         return ()
@@ -51,6 +61,7 @@ def leave(state: Path, run: Path, *, force: bool, purge: bool = False) -> Sequen
         config = _recovered(state, run)
     if config.role == "manager" and not force:
         raise Conflict(asyncio.run(_why_not(config)))
+    announce(doomed)
     untold: list[str] = []
     if config.role == "manager" and not nodeconfig.trouble(config).lasting:
         config = _resigned(config, untold)
@@ -60,6 +71,22 @@ def leave(state: Path, run: Path, *, force: bool, purge: bool = False) -> Sequen
         untold = []
     forget(config, purge=purge)
     return untold
+
+
+def _volume_warnings(state: Path) -> list[str]:
+    """Return a warning for each of this node's volumes that has content, and for its trash."""
+    from node_agent.volumes.copies import COPIED
+    from node_agent.volumes.store import is_empty
+
+    root, warnings = state / "agent" / "volumes", list[str]()
+    for data in sorted(root.glob("[!.]*/_data")):
+        with contextlib.suppress(OSError):
+            if not is_empty(data):
+                kind = "a replica" if data.with_name(COPIED).exists() else "possibly the only copy"
+                warnings.append(f"--purge deletes volume {data.parent.name} ({kind})")
+    if trashed := sum(1 for _ in root.glob(".trash/*")):
+        warnings.append(f"--purge empties this node's volume trash (entries: {trashed})")
+    return warnings
 
 
 def _recovered(state: Path, run: Path) -> NodeConfig:

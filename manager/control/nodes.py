@@ -9,7 +9,7 @@ from manager.keys import trust
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import Conflict
-from pyswarm.objects import Node, NodeState, TaskState
+from pyswarm.objects import Node, NodeState, RemovedNode, TaskState
 from pyswarm.specs import NodeSpec
 from pyswarm.validation import validate
 
@@ -41,6 +41,10 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
         if task.status.state < TaskState.COMPLETE:
             status = replace(task.status, state=TaskState.ORPHANED, timestamp=tx.now, message="node removed")
             tx.put(replace(task, status=status))
+    down_since = node.status.since if node.status.state == NodeState.DOWN else tx.now
+    removed = RemovedNode(id=node.id, hostname=node.description.hostname, down_since=down_since)
+    for volume in [each for each in tx.view.volumes() if each.node_id == node.id]:
+        tx.put(replace(volume, removed_home=removed))
     if tx.view.cluster is not None:
         tx.put(trust.revoked(tx.view.cluster, node, tx.now))
     tx.delete(node)

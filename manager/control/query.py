@@ -93,7 +93,7 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
         return named
     everything = [each for each in objects(view, kind) if seen(each) and not removed(each)]
     for matches in (
-        [o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)],
+        _up([o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)]),
         [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # nobody is shown those ids
     ):
         live = _live(matches)
@@ -104,8 +104,13 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
     raise NotFound(f"no such {kind}: {ref}{did_you_mean(ref, map(display_name, everything))}")
 
 
+def _up(namesakes: list[Object]) -> list[Object]:
+    """Prefer the nodes that are up: a machine that has left and joined again has two records with one name."""
+    return [o for o in namesakes if not isinstance(o, Node) or o.status.state != NodeState.DOWN] or namesakes
+
+
 def _live(matches: list[Object]) -> list[Object]:
-    """Of several tasks of one slot, those that are meant to run."""
+    """Narrow down several matches to the tasks that are meant to run."""
     if len(matches) > 1:
         running = [o for o in matches if not isinstance(o, Task) or o.desired_state <= TaskState.RUNNING]
         return running or matches

@@ -28,11 +28,12 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import NetworkSpec
+from pyswarm.status.data_loss import node_to_remove
 
 
 def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
     """Remove one object; Conflict says what still uses it."""
-    obj = query.find(tx.view, kind, ref)
+    obj = query.find(tx.view, kind, node_to_remove(tx.view.nodes(), ref) if kind == "node" else ref)
     match obj:
         case Service():
             tx.put(replace(obj, pending_delete=True))

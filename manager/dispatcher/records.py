@@ -75,6 +75,9 @@ def still_down(tx: Transaction, left_out: float) -> None:
     for node in list(tx.view.nodes()):
         if node.status.state == NodeState.DOWN:
             tx.put(replace(node, status=replace(node.status, since=node.status.since + left_out)))
+    for volume in list(tx.view.volumes()):
+        if (home := volume.removed_home) is not None and home.id == volume.node_id:
+            tx.put(replace(volume, removed_home=replace(home, down_since=home.down_since + left_out)))
 
 
 def mark_left(tx: Transaction, node_id: str) -> None:

@@ -20,7 +20,9 @@ from manager.orchestrator.rebalance import Rebalancer
 from manager.orchestrator.rotation import RootRotation
 from manager.orchestrator.services import ServiceOrchestrator
 from manager.orchestrator.volume_discovery import HomeFinder
+from manager.orchestrator.volume_drain import IdleVolumeDrain
 from manager.orchestrator.volume_migration import VolumeMoves
+from manager.orchestrator.volume_rejoin import RejoinedNodes
 from manager.orchestrator.volume_replication import VolumeFailover
 from manager.state import Reconciler
 
@@ -32,10 +34,12 @@ def reconcilers(use: Mapping[str, TaskUse] | None = None) -> tuple[Reconciler, .
     machine by task id, kept up to date by the caller; without it nothing is scaled."""
     return (
         ClockSkewReconciler(),
+        RejoinedNodes(),
         HomeFinder(),
         VolumeMoves(),
         VolumeFailover(),
         ConstraintEnforcer(),
+        IdleVolumeDrain(),
         Autoscaler(use if use is not None else {}),
         ServiceOrchestrator(),
         CronOrchestrator(),

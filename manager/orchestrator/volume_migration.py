@@ -100,7 +100,7 @@ def together(view: View, volume: Volume) -> Sequence[Volume]:
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
         for task in users(view, pending.pop(), volume.node_id):
-            for other in _at_home(view, task):
+            for other in at_home(view, task):
                 if other.spec.name not in found:
                     found[other.spec.name] = other
                     pending.append(other.spec.name)
@@ -109,7 +109,7 @@ def together(view: View, volume: Volume) -> Sequence[Volume]:
 
 def taken_by(view: View, task: Task) -> Sequence[Volume]:
     """The volumes that move when the task goes to another node."""
-    own = _at_home(view, task) if view.get(Node, task.node_id) is not None else ()
+    own = at_home(view, task) if view.get(Node, task.node_id) is not None else ()
     return together(view, own[0]) if own else ()
 
 
@@ -128,6 +128,9 @@ def _hopeless(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: 
         assert volume.move is not None, "it moves"
         if volume.move.error:
             return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=volume.move.error)
+        if _target_drained(view, volume):
+            detail = f"node {view.hostname(volume.move.to)} was drained during the move"
+            return reason(Code.MOVE_FAILED, volume=volume.spec.name, detail=detail)
         for id in (volume.move.to,) if volume.move.snapshot else (volume.node_id, volume.move.to):
             node = view.get(Node, id)
             if node is None:
@@ -139,6 +142,14 @@ def _hopeless(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: 
                 return reason(Code.MOVE_NODE_UNREACHABLE, node=node.description.hostname)
             plan.wake_at(key, end)
     return None
+
+
+def _target_drained(view: View, volume: Volume) -> bool:
+    """Whether the target was drained while the services still run. A move that is further along is completed."""
+    if volume.move is None or volume.move.snapshot or not _copying(volume):
+        return False
+    target = view.get(Node, volume.move.to)
+    return target is not None and target.spec.availability == "drain"
 
 
 def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
@@ -154,7 +165,8 @@ def _final(view: View, volume: Volume) -> bool:
     assert volume.move is not None, "it moves"
     home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
-    return bool(volume.move.error or volume.move.snapshot) or not drained or view.is_ready(volume.move.to)
+    target_usable = view.is_ready(volume.move.to) and not _target_drained(view, volume)
+    return bool(volume.move.error or volume.move.snapshot) or not drained or target_usable
 
 
 def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> None:
@@ -205,7 +217,7 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
     staying: set[str] = set()
     begun_now: dict[str, bool] = {}
     for task in tasks:
-        volumes = _at_home(view, task)
+        volumes = at_home(view, task)
         if not task.slot or not live(task) or not volumes:
             continue
         moving = [begun_now[v.id] if v.id in begun_now else _copying(v) for v in volumes]
@@ -223,7 +235,7 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
     return staying
 
 
-def _at_home(view: View, task: Task) -> Sequence[Volume]:
+def at_home(view: View, task: Task) -> Sequence[Volume]:
     """The task's volumes whose home is its node."""
     found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
     return [v for v, mount in found if v is not None and v.node_id == task.node_id and not roams(v, mount)]
@@ -249,13 +261,13 @@ def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]
     present = _live_users(view, volumes)
     following = [_successor(view, task) for task in present]
     # An update that fits nowhere is going to be taken back.
-    fits = following != present and any(not _refusal(view, node, following) for node in nodes)
-    return (node for node in nodes if not _refusal(view, node, following if fits else present))
+    fits = following != present and any(not refusal_of(view, node, following) for node in nodes)
+    return (node for node in nodes if not refusal_of(view, node, following if fits else present))
 
 
 def left_behind(view: View, volumes: Sequence[Volume], to: Node) -> str:
     """Which service could not follow the volumes to a node, and why; "" when all can."""
-    return _refusal(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
+    return refusal_of(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
 
 
 def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
@@ -271,7 +283,8 @@ def _successor(view: View, task: Task) -> Task:
     return replace(task, spec=new.spec, endpoint=new.endpoint)
 
 
-def _refusal(view: View, node: Node, tasks: Sequence[Task]) -> str:
+def refusal_of(view: View, node: Node, tasks: Sequence[Task]) -> str:
+    """Return why the node cannot run all of these tasks; "" if it can."""
     usage = Usage.of(view.tasks_of_node(node.id))
     for number, task in enumerate(tasks):
         like = replace(task, node_id="")

@@ -86,8 +86,10 @@ class VolumeFailover:
             home = view.get(Node, volume.node_id)
             if home is not None and home.status.state != NodeState.DOWN:
                 continue
-            if home is not None and home.status.since + volume.spec.failover > now:
-                plan.wake_at(key, home.status.since + volume.spec.failover)
+            removed_since = volume.removed_home.down_since if volume.removed_home is not None else 0.0
+            fenced_at = (home.status.since if home is not None else removed_since) + volume.spec.failover
+            if fenced_at > now:  # also for a node removed by force: it may still be running
+                plan.wake_at(key, fenced_at)
                 continue
             group = together(view, volume)
             for each in _gone_on(view, group):

@@ -126,9 +126,18 @@ def waiting_for_volume(view: View, volume: str, node_id: str, refusal: Reason) -
         )
     newest = max(record.copies if record is not None else (), key=lambda copy: copy.at, default=None)
     copy = view.hostname(newest.node_id) if newest is not None else ""
+    removed = record.removed_home if record is not None else None
+    host = removed.hostname if removed is not None and removed.id == node_id else view.hostname(node_id)
+    found_on = "" if view.is_ready(node_id) else _namesake_with(view, host, volume)
     return reason(
-        Code.WAITING_FOR_VOLUME_NODE, refusal, node=view.hostname(node_id), volume=volume, copy=copy
+        Code.WAITING_FOR_VOLUME_NODE, refusal, node=host, volume=volume, copy=copy, found_on=found_on
     )
+
+
+def _namesake_with(view: View, host: str, volume: str) -> str:
+    """Return `host` if a ready node of that name has data of the volume: probably the same machine, joined again."""
+    nodes = (node for node in view.nodes() if node.description.hostname == host and view.is_ready(node.id))
+    return host if any(volume in node.description.volumes for node in nodes) else ""
 
 
 def writers(view: View, name: str) -> Sequence[Service]:

@@ -221,6 +221,12 @@ class Conmon:
         """See RuntimePort."""
         self._need(task_id).send_signal(signal_number(signal))
 
+    def kill_command(self, task: Task) -> list[str]:
+        """Return a command with which any process can kill the task's container. Raises Invalid."""
+        runtime = self._runtimes.path(task.spec.runtime)
+        driver = ["--systemd-cgroup"] if self._systemd else []
+        return [runtime, f"--root={self._runtimes.root}", *driver, "kill", "--all", task.id, "KILL"]
+
     async def pause(self, task_id: str, paused: bool) -> None:
         """See RuntimePort."""
         container = self._need_running(task_id)

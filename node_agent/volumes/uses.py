@@ -17,6 +17,8 @@ from pyswarm.errors import Conflict, PyswarmError
 
 MOST_HELD = 2_000
 """Volumes that the managers are told of when the agent connects."""
+_LEFT_BY = "left-by"
+"""Next to a volume's data: the id that this machine had as a node when it left its cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,6 +54,22 @@ class VolumeUses:
                 islice((v.name for v in found if not self._volumes.needs_filling(v.name)), MOST_HELD)
             )
         return ()
+
+    def mark_left(self, node_id: str) -> None:
+        """Mark the named volumes, so that the cluster recognises them if this machine joins again."""
+        with suppress(OSError, PyswarmError):  # a full or damaged disk must not keep the node from leaving
+            for volume in self._volumes.list():
+                if not (volume.anonymous or ANONYMOUS in volume.labels):
+                    self._volumes.data(volume.name).with_name(_LEFT_BY).write_text(node_id)
+
+    def inherited(self, node_id: str) -> dict[str, str]:
+        """Return the volumes that `mark_left` marked under another node id, with that id."""
+        found: dict[str, str] = {}
+        for mark in sorted((self._paths.state / "volumes").glob(f"[!.]*/{_LEFT_BY}"))[:MOST_HELD]:
+            with suppress(OSError, ValueError):
+                if (previous := mark.read_text()) not in ("", node_id):
+                    found[mark.parent.name] = previous
+        return found
 
     def inspect(self, name: str) -> VolumeUse:
         """One volume; NotFound when it is not here."""

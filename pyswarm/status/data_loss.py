@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from pyswarm.docker.labels import KEPT_OF
-from pyswarm.objects import SLOT_OF_LABEL, Service, Task, Volume
+from pyswarm.errors import Conflict
+from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.tasks import wanted
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
 _SYSTEM_PATHS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/tmp", "/var/log", "/var/lib/docker")
@@ -58,3 +60,83 @@ def bound_paths(spec: ServiceSpec) -> list[str]:
     binds = (each for each in spec.task.container.mounts if each.type == "bind" and not each.read_only)
     system = tuple(f"{path}/" for path in _SYSTEM_PATHS)
     return sorted({each.source for each in binds if not f"{each.source}/".startswith(system)} - {"/"})
+
+
+# ---------------------------------------------------------------------------------------------- nodes
+
+
+def node_to_remove(nodes: Iterable[Node], ref: str) -> str:
+    """Resolve a name that several nodes share to the id of the one that is down, which a machine left behind when it
+    joined again. Any other `ref` is returned as it is. Raises Conflict if the name stays ambiguous."""
+    namesakes = [node for node in nodes if (node.spec.name or node.description.hostname) == ref]
+    if len(namesakes) < 2:
+        return ref
+    down = [node.id for node in namesakes if node.status.state == NodeState.DOWN]
+    if len(down) != 1:
+        raise Conflict(f"node {ref} is ambiguous ({len(namesakes)} matches found): use the id")
+    return down[0]
+
+
+def removal_warnings(
+    node: Node, nodes: Sequence[Node], volumes: Iterable[Volume], services: Sequence[Service]
+) -> list[str]:
+    """Return a warning for each volume whose home node is about to be removed."""
+    host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
+    warnings: list[str] = []
+    for volume in (each for each in volumes if each.node_id == node.id):
+        name, users = volume.spec.name, _users(volume, services)
+        replica = max((c for c in volume.copies if c.node_id in hosts), key=lambda c: c.at, default=None)
+        if replica is None:
+            text = f"{host} has the only copy of volume {name}"
+            until = f"{host} joins again with its disk, or the volume is restored or given another node"
+        else:
+            text = (
+                f"{host} has the newest data of volume {name}; {hosts[replica.node_id]} has an older replica"
+            )
+            until = f"you run `pyswarm volume update --node {hosts[replica.node_id]} {name}`"
+            if volume.spec.failover is not None:
+                until = f"{host} has been down for the failover time of {volume.spec.failover:.0f} s"
+        warnings.append(text + (f". {users} stays down until {until}" if users else ""))
+    return warnings
+
+
+def drain_notices(
+    node: Node,
+    nodes: Sequence[Node],
+    volumes: Iterable[Volume],
+    services: Sequence[Service],
+    tasks: Sequence[Task],
+) -> list[str]:
+    """Return what becomes of the data on a node that has just been drained. `tasks` are those that it ran."""
+    host, hosts = node.description.hostname, {each.id: each.description.hostname for each in nodes}
+    notices: list[str] = []
+    for volume in (each for each in volumes if each.node_id == node.id):
+        name, users = volume.spec.name, _users(volume, services)
+        if volume.move is not None and users:
+            notices.append(f"{users} moves to {hosts.get(volume.move.to, '?')}, with its volume {name}")
+        elif users:
+            notices.append(
+                f"volume {name} stays on {host}, and {users} cannot run, until another node can take them or you run "
+                f"`pyswarm node update --availability active {host}`"
+            )
+        elif volume.move is None:
+            notices.append(
+                f"volume {name} stays on {host}: no service uses it. `pyswarm volume move` moves it"
+            )
+    for service in services:
+        own = [task for task in tasks if task.service_id == service.id and wanted(task)]
+        if own and (paths := anonymous_paths(service.spec, own)):
+            notices.append(
+                f"{service.spec.name} leaves its anonymous volume at {', '.join(paths)} in the trash of {host} "
+                "(`pyswarm volume trash`)"
+            )
+        if own and (paths := bound_paths(service.spec)):
+            notices.append(f"{service.spec.name} leaves {', '.join(paths)} behind on {host}")
+    return notices
+
+
+def _users(volume: Volume, services: Iterable[Service]) -> str:
+    """Return the names of the services that mount the volume, joined by commas."""
+    source = volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name)
+    mounting = (s for s in services if any(m.source == source for m in s.spec.task.container.mounts))
+    return ", ".join(sorted(service.spec.name for service in mounting))

@@ -170,6 +170,11 @@ def _volume_node_advice(fields: Fields) -> str:
         else f"`pyswarm volume update --node NODE {volume}` starts the service on NODE. "
         "If NODE has no copy, the volume starts empty."
     )
+    if found_on := fields["found_on"]:
+        return (
+            f"{found_on} has joined again as a new node and has data of this volume. "
+            f"`pyswarm volume update --node {found_on} {volume}` starts the service with that data."
+        )
     if cause == Code.NODE_GONE:
         return elsewhere
     if cause in _NODE_LOST:

@@ -923,8 +923,15 @@ class Finding(_message.Message):
     def __init__(self, check: _Optional[str] = ..., text: _Optional[str] = ..., remedy: _Optional[str] = ..., severe: _Optional[bool] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "docker_socket")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "docker_socket", "inherited_volumes")
     class EngineLabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class InheritedVolumesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -949,6 +956,7 @@ class NodeDescription(_message.Message):
     FINDINGS_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     DOCKER_SOCKET_FIELD_NUMBER: _ClassVar[int]
+    INHERITED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: Platform
     resources: Resources
@@ -967,7 +975,8 @@ class NodeDescription(_message.Message):
     findings: _containers.RepeatedCompositeFieldContainer[Finding]
     volumes: _containers.RepeatedScalarFieldContainer[str]
     docker_socket: bool
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., docker_socket: _Optional[bool] = ...) -> None: ...
+    inherited_volumes: _containers.ScalarMap[str, str]
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason")
@@ -1314,8 +1323,18 @@ class VolumeBackups(_message.Message):
     provisional_until: float
     def __init__(self, at: _Optional[float] = ..., snapshot: _Optional[str] = ..., asked: _Optional[float] = ..., tried: _Optional[float] = ..., trouble: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., series: _Optional[str] = ..., provisional_until: _Optional[float] = ...) -> None: ...
 
+class RemovedNode(_message.Message):
+    __slots__ = ("id", "hostname", "down_since")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+    DOWN_SINCE_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    hostname: str
+    down_since: float
+    def __init__(self, id: _Optional[str] = ..., hostname: _Optional[str] = ..., down_since: _Optional[float] = ...) -> None: ...
+
 class Volume(_message.Message):
-    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason")
+    __slots__ = ("id", "meta", "spec", "node_id", "scattered", "anywhere", "move", "trouble", "copies", "copy_trouble", "started_from", "backups", "stranded", "move_reason", "copy_reason", "removed_home")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1331,6 +1350,7 @@ class Volume(_message.Message):
     STRANDED_FIELD_NUMBER: _ClassVar[int]
     MOVE_REASON_FIELD_NUMBER: _ClassVar[int]
     COPY_REASON_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_HOME_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: VolumeSpec
@@ -1346,7 +1366,8 @@ class Volume(_message.Message):
     stranded: bool
     move_reason: Reason
     copy_reason: Reason
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+    removed_home: RemovedNode
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[VolumeSpec, _Mapping]] = ..., node_id: _Optional[str] = ..., scattered: _Optional[bool] = ..., anywhere: _Optional[bool] = ..., move: _Optional[_Union[VolumeMove, _Mapping]] = ..., trouble: _Optional[str] = ..., copies: _Optional[_Iterable[_Union[VolumeCopy, _Mapping]]] = ..., copy_trouble: _Optional[str] = ..., started_from: _Optional[float] = ..., backups: _Optional[_Union[VolumeBackups, _Mapping]] = ..., stranded: _Optional[bool] = ..., move_reason: _Optional[_Union[Reason, _Mapping]] = ..., copy_reason: _Optional[_Union[Reason, _Mapping]] = ..., removed_home: _Optional[_Union[RemovedNode, _Mapping]] = ...) -> None: ...
 
 class Secret(_message.Message):
     __slots__ = ("id", "meta", "spec")

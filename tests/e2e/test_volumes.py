@@ -82,7 +82,7 @@ def test_a_drained_database_waits_for_its_data(swarm: LabCluster, tmp_path: Path
     other = {"w1": "w2", "w2": "w1"}[home]
     swarm.cli("node", "update", "--availability", "drain", other)  # so that no node can take the data
     drained = swarm.run_cli("node", "update", "--availability", "drain", home)
-    assert f"shop_db is waiting for node {home}, which holds the volume shop_data" in drained.stderr
+    assert f"volume shop_data stays on {home}, and shop_db cannot run" in drained.stderr
     reason = f"waiting for node {home}, which holds the volume shop_data: drained"
     until(lambda: [t for t in swarm.tasks("shop_db") if t.status.err == reason], "it waits and says why")
     for command in (("service", "ps", "shop_db"), deploy, ("stack", "plan", *deploy[3:])):

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from node_agent.fence import to_stop
+import signal
+import subprocess
+
+from node_agent.fence import Fence, to_stop
 from pyswarm.objects import Task, TaskState, TaskStatus, Volume
 from pyswarm.specs import ContainerSpec, Mount, TaskSpec, VolumeSpec
 
@@ -32,3 +35,29 @@ def test_what_goes_on_elsewhere_ends_here() -> None:
     assert list(to_stop(tasks, VOLUMES, 30.0)) == []
     assert list(to_stop(tasks, VOLUMES, 31.0)) == [("db", 60.0), ("both", 60.0)]
     assert [id for id, _ in to_stop(tasks, VOLUMES, 301.0)] == ["db", "both", "slow"]
+
+
+def test_the_watchdog_kills_a_task_when_no_agent_does(tmp_path) -> None:
+    """The fence is checked once and never again, as when the agent is stopped."""
+    volume = Volume(id="v", spec=VolumeSpec(name="data", copies=2, failover=1.0))
+    with subprocess.Popen(["sleep", "600"]) as doomed, subprocess.Popen(["sleep", "600"]) as patient:
+        processes, tasks = (
+            {"db": doomed, "slow": patient},
+            {"db": _task("db", "data"), "slow": _task("slow", "slow")},
+        )
+        fence = Fence(
+            tmp_path,
+            lambda: tasks,
+            lambda: [volume, VOLUMES[1]],
+            lambda id, grace: None,
+            lambda task: ["sh", "-c", f"kill -KILL {processes[task.id].pid}"],
+        )
+        try:
+            fence.check()
+            assert doomed.wait(60) == -signal.SIGKILL
+            assert patient.poll() is None
+        finally:
+            doomed.kill()
+            patient.kill()
+            fence.disarm()
+    assert fence._watchdog.wait(60) is not None

@@ -1,0 +1,80 @@
+"""Moves the volumes that no running task takes along off a drained node.
+
+Key: `("idle-volumes", "")`. These are the volumes of finished jobs and stopped services, volumes that arrived after
+their new node was drained, and volumes that no node could take when the drain began. Running tasks' volumes move by
+`manager.orchestrator.volume_migration.taken_along`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from manager.orchestrator.tasks import blank_task
+from manager.orchestrator.volume_migration import at_home, begun, refusal_of, users
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Task, Volume
+from pyswarm.status.tasks import holds_resources
+
+_KEY: Key = ("idle-volumes", "")
+
+
+class IdleVolumeDrain:
+    """Starts moves for the idle volumes of drained nodes."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        obj = change.obj
+        freed = isinstance(obj, Task) and not holds_resources(obj)
+        return (_KEY,) if freed or isinstance(obj, (Node, Volume, Service)) else ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return (_KEY,)
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan, seen = Plan(), set[str]()
+        for volume in view.volumes():
+            home = view.node(volume.node_id)
+            if home is None or home.spec.availability != "drain" or not view.is_ready(home.id):
+                continue
+            if volume.id in seen or _busy(view, volume):
+                continue
+            group, tasks = _group(view, volume)
+            seen.update(each.id for each in group)
+            if tasks and not any(_busy(view, each) for each in group) and (to := _target(view, group, tasks)):
+                for each in group:
+                    plan.put(begun(each, to, volume.id, now))
+        return plan
+
+
+def _busy(view: View, volume: Volume) -> bool:
+    """Whether the volume is moving, is in use, or has already failed to move during this drain."""
+    failed = volume.trouble and volume.stranded
+    return bool(volume.move is not None or failed or users(view, volume.spec.name, volume.node_id))
+
+
+def _group(view: View, volume: Volume) -> tuple[list[Volume], list[Task]]:
+    """Return the volumes that have to move together with this one, and the tasks that will mount them."""
+    volumes, tasks = [volume], dict[tuple[str, int], Task]()
+    for each in volumes:  # grows while it is walked
+        for task in _future_tasks(view, each):
+            if mounted := at_home(view, task):
+                tasks[task.service_id, task.slot] = task
+                volumes += [other for other in {v.id: v for v in mounted}.values() if other not in volumes]
+    return volumes, list(tasks.values())
+
+
+def _future_tasks(view: View, volume: Volume) -> Iterable[Task]:
+    """Yield a task for each service that mounts the volume when it runs again."""
+    base = volume.spec.labels.get(SLOT_OF_LABEL)
+    slot = volume.spec.name.rpartition(".")[2] if base else "1"
+    for service in view.services_with_volume(base or volume.spec.name):
+        spec = service.spec
+        movable = spec.mode.kind.startswith("replicated") and not (service.pending_delete or spec.standalone)
+        if movable and spec.volumes_per_slot == bool(base) and slot.isdecimal():
+            yield blank_task(view, service, slot=int(slot), node_id=volume.node_id)
+
+
+def _target(view: View, volumes: Collection[Volume], tasks: list[Task]) -> str:
+    """Return a node that can run the tasks, preferring one with a replica and then the emptiest; "" if none can."""
+    replicas = {copy.node_id for volume in volumes for copy in volume.copies}
+    nodes = sorted(view.nodes(), key=lambda n: (n.id not in replicas, len(view.tasks_of_node(n.id)), n.id))
+    return next((node.id for node in nodes if not refusal_of(view, node, tasks)), "")

@@ -1,0 +1,61 @@
+"""Gives volumes back to a machine that has left the cluster and joined again under a new node id.
+
+Key: `("rejoined", node id)`. `pyswarm leave` marks each volume on the disk with the node's id, and the next agent on
+that machine reports the marks. A volume that has found another home in the meantime keeps that home.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import Node, NodeState, Volume
+
+
+class RejoinedNodes:
+    """Replaces a machine's previous node id in the records of its volumes."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        before, after = change.of(Node)
+        if after is not None and after.description.inherited_volumes:
+            return (("rejoined", after.id),)
+        if before is not None and (after is None or after.status.state == NodeState.DOWN):
+            return self.everything(view)  # it may be a previous identity that was still counted as up
+        old, new = change.of(Volume)
+        move_ended = old is not None and new is not None and old.move is not None and new.move is None
+        return self.everything(view) if move_ended else ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("rejoined", node.id) for node in view.nodes() if node.description.inherited_volumes]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan, changed = Plan(), dict[str, Volume]()
+        for _, node_id in keys:
+            node = view.node(node_id)
+            if node is None or node.status.state != NodeState.READY:
+                continue
+            for name, previous in sorted(node.description.inherited_volumes.items()):
+                volume = changed.get(name) or view.by_name(Volume, name)
+                if volume is None or volume.move is not None or not _has_left(view, previous):
+                    continue
+                if (renamed := _renamed(volume, previous, node.id)) != volume:
+                    changed[name] = renamed
+        for volume in changed.values():
+            plan.put(volume)
+        return plan
+
+
+def _has_left(view: View, node_id: str) -> bool:
+    node = view.node(node_id)
+    return bool(node_id) and (node is None or node.status.state == NodeState.DOWN)
+
+
+def _renamed(volume: Volume, previous: str, current: str) -> Volume:
+    if volume.node_id == previous:
+        copies = tuple(copy for copy in volume.copies if copy.node_id != current)
+        return replace(volume, node_id=current, copies=copies, removed_home=None)
+    if current == volume.node_id or any(copy.node_id == current for copy in volume.copies):
+        return volume
+    copies = (replace(copy, node_id=current) if copy.node_id == previous else copy for copy in volume.copies)
+    return replace(volume, copies=tuple(copies))

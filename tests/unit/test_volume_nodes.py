@@ -1,0 +1,149 @@
+"""Volumes survive what happens to their nodes: drains, forced removal, and leaving and joining again."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from manager.control import query
+from manager.control.removal import remove
+from pyswarm.errors import Conflict
+from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume
+from pyswarm.status.data_loss import drain_notices, removal_warnings
+from pyswarm.status.reasons import task_error
+from pyswarm.status.wording import advice
+from tests.golden.stage import Stage
+
+
+def staged(*lines: str) -> Stage:
+    stage = Stage()
+    for line in lines:
+        stage.do(line)
+    return stage
+
+
+def home(stage: Stage, name: str = "data") -> str:
+    return stage.view.by_name(Volume, name).node_id
+
+
+def running_on(stage: Stage) -> list[str]:
+    tasks = (t for t in stage.view.tasks() if t.status.state == t.desired_state == TaskState.RUNNING)
+    return [task.node_id for task in tasks]
+
+
+def waiting(stage: Stage):
+    return next(task_error(t.status) for t in stage.view.tasks() if t.status.state == TaskState.PENDING)
+
+
+def join_again(stage: Stage, **description) -> None:
+    resources = next(stage.view.nodes()).description.resources
+    described = NodeDescription(hostname="n1", resources=resources, **description)
+    stage._put(Node(id="new", description=described, status=NodeStatus(state=NodeState.READY)))
+    stage.tick(60)
+
+
+def remove_node(stage: Stage, ref: str) -> None:
+    stage._change(lambda tx: remove(tx, "node", ref, force=True))
+
+
+DATABASE = ("node n1", "create db image=a:1 volume=data", "node n2 n3")
+REPLICATED = ("volume data copies=2 failover=10m", *DATABASE, "copied data n2")
+
+
+@pytest.mark.parametrize("phase", ["copying", "stopping", "finishing"])
+def test_a_volume_does_not_stay_on_a_target_that_is_drained_too(phase):
+    stage = staged(*DATABASE, "freeze", "availability n1 drain")
+    volume = stage.view.by_name(Volume, "data")
+    assert volume.move.to == "n2"
+    stage._put(replace(volume, move=replace(volume.move, phase=phase)))
+    stage.do("availability n2 drain")
+    if phase == "copying":
+        assert stage.view.by_name(Volume, "data").move.to == "n3"
+        assert running_on(stage) == ["n1"]
+    stage.do("thaw")
+    stage.tick(60)
+    assert (home(stage), running_on(stage)) == ("n3", ["n3"])
+
+
+@pytest.mark.parametrize(
+    ("lines", "name"),
+    [
+        (["create db image=once:1 volume=data mode=job restart.condition=none"], "data"),
+        (["create db image=a:1 volume=data", "scale db 0"], "data"),
+        (["create db image=a:1 volume=data volumes_per_slot=true", "scale db 0"], "data.1"),
+    ],
+)
+def test_a_drain_takes_idle_volumes_where_their_service_may_run(lines, name):
+    first, *rest = lines
+    stage = staged(
+        "node n1", f"{first} constraint=node.id!=n2", *rest, "node n2", "tick 60", "availability n1 drain"
+    )
+    view = stage.view
+    assert home(stage, name) == "n1"
+    (notice,) = drain_notices(
+        view.node("n1"), list(view.nodes()), list(view.volumes()), list(view.services()), []
+    )
+    assert f"volume {name} stays on n1" in notice
+    stage.do("node n3")
+    assert home(stage, name) == "n3"
+
+
+@pytest.mark.parametrize(("lines", "left"), [((), 600), (("down n1", "tick 4m"), 360)])
+def test_failover_waits_for_the_fence_of_a_node_removed_by_force(lines, left):
+    stage = staged(*REPLICATED, *lines)
+    remove_node(stage, "n1")
+    stage.new_leader()
+    stage.tick(left - 1)
+    assert running_on(stage) == []
+    stage.tick(30)
+    assert running_on(stage) == ["n2"]
+
+
+def test_removing_a_node_names_what_is_lost_and_its_name_is_remembered():
+    stage = staged(*DATABASE, "down n1")
+    stage._node("n1", lambda node: replace(node, description=replace(node.description, hostname="w1")))
+    view = stage.view
+    (warning,) = removal_warnings(
+        view.node("n1"), list(view.nodes()), list(view.volumes()), list(view.services())
+    )
+    assert "only copy of volume data" in warning
+    assert "db stays down" in warning
+    remove_node(stage, "w1")
+    stage.tick(60)
+    assert waiting(stage).argument("node") == "w1"
+
+
+@pytest.mark.parametrize("removed", [False, True])
+def test_a_machine_that_joins_again_gets_its_volume_back(removed):
+    stage = staged(*DATABASE, "down n1")
+    if removed:
+        remove_node(stage, "n1")
+    join_again(stage, inherited_volumes={"data": "n1"})
+    assert (home(stage), running_on(stage)) == ("new", ["new"])
+
+
+@pytest.mark.parametrize(("lines", "expected"), [((), "n1"), (("down n1", "tick 11m"), "n2")])
+def test_a_machine_cannot_claim_a_volume_that_is_in_use_elsewhere(lines, expected):
+    stage = staged(*REPLICATED, *lines)
+    join_again(stage, inherited_volumes={"data": "n1"})
+    assert home(stage) == expected
+
+
+def test_data_on_an_unrecognised_machine_is_offered_but_not_used():
+    stage = staged(*DATABASE, "down n1")
+    join_again(stage, volumes=("data",))
+    assert running_on(stage) == []
+    assert "`pyswarm volume update --node n1 data`" in advice(waiting(stage))
+
+
+def test_a_name_means_the_node_that_is_up_but_removal_takes_the_other():
+    stage = staged(*DATABASE)
+    stage._node("n2", lambda node: replace(node, description=replace(node.description, hostname="w")))
+    stage._node("n3", lambda node: replace(node, description=replace(node.description, hostname="w")))
+    with pytest.raises(Conflict, match="ambiguous"):
+        remove_node(stage, "w")
+    stage.do("down n2")
+    assert query.find(stage.view, "node", "w").id == "n3"
+    remove_node(stage, "w")
+    assert [node.id for node in stage.view.nodes()] == ["n1", "n3"]
