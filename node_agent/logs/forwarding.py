@@ -13,12 +13,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.interfaces import Paths, Wanted
+from node_agent.logs.joining import LineJoiner
 from node_agent.logs.log_files import Logs
 from node_agent.logs.sinks import Origin, open_sink
-from pyswarm.docker.gotemplate import Struct, Template
+from pyswarm.docker import labels, safe_regex
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.logs.position import Mark
 from pyswarm.objects import Node, Task
+from pyswarm.validation import log_tags
 from pyswarm.validation.log_drivers import FORWARDING
 
 log = logging.getLogger(__name__)
@@ -68,64 +70,73 @@ class Forwarder:
         assert driver is not None
         sink = await asyncio.to_thread(open_sink, driver.name, driver.options, origin(task, self._node))
         mark = self._paths.task_state(task.id) / "forwarded"
-        before = sent = _read(mark)
-        count, place = 0, Mark()
+        before, resume = _read(mark)
+        sent, start = before, resume
+        count, place, joiner = 0, Mark(), LineJoiner()
         try:
-            async for line in self._logs.read(task.id, Wanted(follow=True, since=before.since)):
-                place = place.next(line.nanos)
-                if place <= before:
+            async for piece in self._logs.read(task.id, Wanted(follow=True, since=resume.since)):
+                place = place.next(piece.nanos)
+                if place <= resume:
                     continue
-                await asyncio.to_thread(sink.send, line)
-                sent, count = place, count + 1
-                if count % _BATCH == 0:
-                    _write(mark, sent)
+                if (message := joiner.add(piece)) and place > before:
+                    await asyncio.to_thread(sink.send, *message)
+                    sent, count = place, count + 1
+                if not joiner.holds_data:
+                    start = place
+                if count >= _BATCH:
+                    count = 0
+                    _write(mark, sent, start)
+            for message in joiner.finish():
+                await asyncio.to_thread(sink.send, *message)
+            sent = start = max(sent, place)
         finally:
-            _write(mark, sent)
+            _write(mark, sent, start)
             sink.close()
 
 
-def _read(mark: Path) -> Mark:
-    """The last line that was sent."""
+def _read(mark: Path) -> tuple[Mark, Mark]:
+    """Return the last record that was sent, and the one after which reading resumes. The second is earlier while one
+    stream has an unfinished line and the other one continues."""
     try:
-        nanos, _, number = mark.read_text().partition(" ")
-        return Mark(int(nanos), int(number or "1"))
+        numbers = [int(word) for word in mark.read_text().split()]
     except (FileNotFoundError, ValueError):
-        return Mark()
+        numbers = []
+    sent = Mark(numbers[0], numbers[1] if len(numbers) > 1 else 1) if numbers else Mark()
+    return sent, Mark(*numbers[2:]) if len(numbers) == 4 else sent
 
 
-def _write(mark: Path, sent: Mark) -> None:
+def _write(mark: Path, sent: Mark, resume: Mark) -> None:
     with suppress(OSError):  # the task's files may be gone with it
-        mark.write_text(f"{sent.nanos} {sent.number}")
+        mark.write_text(" ".join(map(str, sent if resume == sent else (*sent, *resume))))
 
 
 def origin(task: Task, node: Node) -> Origin:
-    """What messages say of a container. Raises Invalid for a tag that is no template."""
+    """Return what log messages say about a task. A tag template that fails for it gives way to the default tag."""
     driver, container = task.spec.log_driver, task.spec.container
     options = driver.options if driver is not None else {}
-    context = Struct(
-        {
-            "ID": task.id[:12],
-            "FullID": task.id,
-            "Name": task.name,
-            "ImageName": container.image,
-            "DaemonName": "docker",
-        }
-    )
-    wanted = {name.strip() for name in options.get("env", "").split(",")}
-    variables = (entry.partition("=") for entry in container.env)
-    labels = {name.strip() for name in options.get("labels", "").split(",")}
+    hostname = node.description.hostname
     try:
-        tag = Template(options.get("tag") or "{{.ID}}").execute(context)
+        tag = log_tags.render(options.get("tag", ""), task, hostname)
     except Invalid as error:
-        raise Invalid(f"logging.options.tag: {error}") from error
+        log.warning("task %s: logging.options.tag fails, so the default tag is used: %s", task.name, error)
+        tag = log_tags.render(log_tags.DEFAULT, task, hostname)
+    variables = {name: value for name, _, value in (entry.partition("=") for entry in container.env)}
     return Origin(
         task_id=task.id,
         name=task.name,
-        host=node.description.hostname,
+        host=hostname,
         image=container.image,
         tag=tag,
-        extra={
-            **{name: value for name, value in container.labels.items() if name in labels},
-            **{name: value for name, _, value in variables if name in wanted},
-        },
+        extra=_selected(labels.of_container(task), options, "labels") | _selected(variables, options, "env"),
     )
+
+
+def _selected(values: Mapping[str, str], options: Mapping[str, str], option: str) -> dict[str, str]:
+    """Return the values whose names `option` lists, or the option `OPTION-regex` matches."""
+    names = {name.strip() for name in options.get(option, "").split(",")}
+    pattern = options.get(f"{option}-regex", "")
+    return {
+        name: value
+        for name, value in values.items()
+        if name in names or (pattern and safe_regex.found(pattern, name))
+    }

@@ -5,6 +5,7 @@ What a message looks like is pure; a `Sink` holds the connection. All block, and
 
 from __future__ import annotations
 
+import base64
 import gzip
 import json
 import os
@@ -18,6 +19,7 @@ from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 from node_agent.interfaces import LogLine
+from node_agent.logs.joining import Part
 from pyswarm.validation.log_drivers import facility_number
 
 JOURNAL = "/run/systemd/journal/socket"
@@ -26,6 +28,9 @@ PATIENCE = 5.0
 """Seconds that a server has to take a connection or a message."""
 _CHUNK = 1420
 _MOST_CHUNKS = 128
+_LONGEST_ACK = 256
+_TRUE = ("1", "t", "T", "true", "TRUE", "True")
+"""The spellings of true in Go's strconv.ParseBool."""
 _LEVELS = {"stdout": 6, "stderr": 3}
 """Severities: informational and error."""
 
@@ -46,13 +51,15 @@ class Origin:
 class Sink:
     """An open way to a log server: messages through one socket, each made from its line."""
 
-    def __init__(self, connection: socket.socket, messages: Callable[[LogLine], Sequence[bytes]]) -> None:
+    def __init__(
+        self, connection: socket.socket, messages: Callable[[LogLine, Part | None], Sequence[bytes]]
+    ) -> None:
         self._connection = connection
         self._messages = messages
 
-    def send(self, line: LogLine) -> None:
-        """Send one line on. Raises OSError when the server does not take it."""
-        for message in self._messages(line):
+    def send(self, line: LogLine, part: Part | None = None) -> None:
+        """Send one line, or one part of a long line. Raises OSError if the server does not take it."""
+        for message in self._messages(line, part):
             self._connection.sendall(message)
 
     def close(self) -> None:
@@ -110,12 +117,18 @@ def _syslog(options: Mapping[str, str], origin: Origin) -> Sink:
     connection = _connected(address.replace("tcp+tls", "tcp") or f"unixgram://{LOCAL_SYSLOG}", 514)
     if address.startswith("tcp+tls:"):
         connection = _tls(options).wrap_socket(connection, server_hostname=urlsplit(address).hostname)
-    ends = b"\n" if connection.type == socket.SOCK_STREAM else b""
-    form, facility = (
-        options.get("syslog-format", ""),
-        facility_number(options.get("syslog-facility", "daemon")) or 0,
-    )
-    return Sink(connection, lambda line: [syslog_message(line, origin, facility, form).encode() + ends])
+    form = options.get("syslog-format", "")
+    facility = facility_number(options.get("syslog-facility", "daemon")) or 0
+
+    def framed(line: LogLine, part: Part | None) -> Sequence[bytes]:
+        if not _text(line):
+            return ()
+        message = syslog_message(line, origin, facility, form).encode()
+        if address.startswith("tcp+tls:") and form.startswith("rfc5424"):
+            return [b"%d %s" % (len(message), message)]  # RFC 5425
+        return [message + b"\n" if connection.type == socket.SOCK_STREAM else message]
+
+    return Sink(connection, framed)
 
 
 def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
@@ -128,7 +141,8 @@ def _tls(options: Mapping[str, str]) -> ssl.SSLContext:
 
 
 def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> str:
-    """RFC 3164, or RFC 5424 with seconds or microseconds."""
+    """Return a message of RFC 3164, of RFC 5424 with seconds or microseconds, or by default of syslog(3). That one has
+    no host name, which journald would take for the tag."""
     priority = f"<{facility * 8 + _LEVELS[line.stream]}>"
     moment = datetime.fromtimestamp(line.nanos / 1e9, UTC)
     process = os.getpid()
@@ -136,7 +150,8 @@ def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> s
         stamp = moment.isoformat(timespec="microseconds" if form.endswith("micro") else "seconds")
         return f"{priority}1 {stamp} {origin.host} {origin.tag} {process} {origin.tag} - {_text(line)}"
     stamp = f"{moment:%b} {moment.day:>2} {moment:%H:%M:%S}"
-    return f"{priority}{stamp} {origin.host} {origin.tag}[{process}]: {_text(line)}"
+    host = f"{origin.host} " if form == "rfc3164" else ""
+    return f"{priority}{stamp} {host}{origin.tag}[{process}]: {_text(line)}"
 
 
 # ---------------------------------------------------------------------------------------------- journald
@@ -144,10 +159,12 @@ def syslog_message(line: LogLine, origin: Origin, facility: int, form: str) -> s
 
 def _journald(options: Mapping[str, str], origin: Origin) -> Sink:
     del options
-    return Sink(_unix(JOURNAL, (socket.SOCK_DGRAM,)), lambda line: [journal_message(line, origin)])
+    return Sink(
+        _unix(JOURNAL, (socket.SOCK_DGRAM,)), lambda line, part: [journal_message(line, origin, part)]
+    )
 
 
-def journal_message(line: LogLine, origin: Origin) -> bytes:
+def journal_message(line: LogLine, origin: Origin, part: Part | None = None) -> bytes:
     """Journald's own protocol: a field a line; one that holds a newline by its length."""
     fields = {
         "MESSAGE": _text(line),
@@ -160,6 +177,11 @@ def journal_message(line: LogLine, origin: Origin) -> bytes:
         "IMAGE_NAME": origin.image,
         **{_field_name(key): value for key, value in origin.extra.items()},
     }
+    if part is not None:
+        fields["CONTAINER_PARTIAL_ID"], fields["CONTAINER_PARTIAL_ORDINAL"] = part.line_id, str(part.ordinal)
+        fields["CONTAINER_PARTIAL_LAST"] = str(part.last).lower()
+        if not part.last:
+            fields["CONTAINER_PARTIAL_MESSAGE"] = "true"
     return b"".join(_field(name, value.encode()) for name, value in fields.items() if name)
 
 
@@ -179,12 +201,16 @@ def _field(name: str, value: bytes) -> bytes:
 def _gelf(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options["gelf-address"]
     connection = _connected(address, 12201)
-    if address.startswith("tcp"):
-        return Sink(connection, lambda line: [gelf_message(line, origin) + b"\0"])
-    pack = {"none": bytes, "zlib": zlib.compress, "gzip": gzip.compress}[
-        options.get("gelf-compression-type", "gzip")
-    ]
-    return Sink(connection, lambda line: gelf_chunks(pack(gelf_message(line, origin)), os.urandom(8)))
+    compression = options.get("gelf-compression-type", "gzip")
+    pack = {"none": bytes, "zlib": zlib.compress, "gzip": gzip.compress}[compression]
+
+    def framed(line: LogLine, part: Part | None) -> Sequence[bytes]:
+        if not _text(line):  # Graylog rejects an empty short_message
+            return ()
+        message = gelf_message(line, origin)
+        return [message + b"\0"] if address.startswith("tcp") else gelf_chunks(pack(message), os.urandom(8))
+
+    return Sink(connection, framed)
 
 
 def gelf_message(line: LogLine, origin: Origin) -> bytes:
@@ -221,11 +247,36 @@ def gelf_chunks(message: bytes, name: bytes) -> Sequence[bytes]:
 def _fluentd(options: Mapping[str, str], origin: Origin) -> Sink:
     address = options.get("fluentd-address", "localhost:24224")
     connection = _connected(address if "://" in address else f"tcp://{address}", 24224)
-    return Sink(connection, lambda line: [fluentd_message(line, origin)])
+    if address.startswith("tls://"):
+        connection = ssl.create_default_context().wrap_socket(
+            connection, server_hostname=urlsplit(address).hostname
+        )
+    precise = options.get("fluentd-sub-second-precision") in _TRUE
+    kind = _AcknowledgedSink if options.get("fluentd-request-ack") in _TRUE else Sink
+    return kind(connection, lambda line, part: [fluentd_message(line, origin, part, precise=precise)])
 
 
-def fluentd_message(line: LogLine, origin: Origin) -> bytes:
-    """The forward protocol's message mode: [tag, time, record] as MessagePack."""
+class _AcknowledgedSink(Sink):
+    """A line counts as sent only once fluentd has acknowledged it."""
+
+    def send(self, line: LogLine, part: Part | None = None) -> None:
+        for message in self._messages(line, part):
+            chunk = base64.b64encode(os.urandom(16))
+            # The options are a fourth element of the message's array.
+            self._connection.sendall(b"\x94" + message[1:] + _packed_map({"chunk": chunk.decode()}))
+            answer = b""
+            while chunk not in answer:  # the answer is {"ack": chunk}
+                more = self._connection.recv(_LONGEST_ACK)
+                answer += more
+                if not more or len(answer) > _LONGEST_ACK:
+                    raise ConnectionError("fluentd did not acknowledge the message")
+
+
+def fluentd_message(
+    line: LogLine, origin: Origin, part: Part | None = None, *, precise: bool = False
+) -> bytes:
+    """Return the forward protocol's message mode, [tag, time, record], as MessagePack. If `precise`, the time is an
+    EventTime with nanoseconds."""
     record = {
         "container_id": origin.task_id,
         "container_name": f"/{origin.name}",
@@ -233,7 +284,12 @@ def fluentd_message(line: LogLine, origin: Origin) -> bytes:
         "log": _text(line),
         **origin.extra,
     }
-    return b"\x93" + _packed(origin.tag) + struct.pack(">BI", 0xCE, line.nanos // 10**9) + _packed_map(record)
+    if part is not None:
+        record |= {"partial_message": "true", "partial_id": part.line_id}
+        record |= {"partial_ordinal": str(part.ordinal), "partial_last": str(part.last).lower()}
+    seconds, nanos = divmod(line.nanos, 10**9)
+    moment = struct.pack(">BBII", 0xD7, 0, seconds, nanos) if precise else struct.pack(">BI", 0xCE, seconds)
+    return b"\x93" + _packed(origin.tag) + moment + _packed_map(record)
 
 
 def _packed(text: str) -> bytes:

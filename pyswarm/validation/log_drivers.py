@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from urllib.parse import urlsplit
 
 from pyswarm.specs import Driver
+from pyswarm.validation import log_tags
 
 KEEPING = ("json-file", "local", "k8s-file", "none")
 _COMMON = frozenset(("max-size", "max-file", "compress", "mode", "max-buffer-size")) | {
@@ -32,7 +33,7 @@ FORWARDING: Mapping[str, frozenset[str]] = {
 _ADDRESSES = {
     "syslog-address": ("udp", "tcp", "tcp+tls", "unix", "unixgram"),
     "gelf-address": ("udp", "tcp"),
-    "fluentd-address": ("tcp", "unix"),
+    "fluentd-address": ("tcp", "tls", "unix"),
 }
 FACILITIES = (
     *("kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp"),
@@ -61,6 +62,8 @@ def problem(driver: Driver) -> str:
         if key in _ADDRESSES and _scheme(key, value) not in _ADDRESSES[key]:
             schemes = ", ".join(f"{word}://" for word in _ADDRESSES[key])
             return f"{key}: {value!r} begins with none of {schemes}"
+        if key == "tag" and (text := log_tags.problem(value)):
+            return f"tag: {text}"
         if key in _CHOICES and value not in _CHOICES[key]:
             return f"{key}: {value!r} is none of {', '.join(_CHOICES[key])}"
     if facility_number(driver.options.get("syslog-facility", "daemon")) is None:

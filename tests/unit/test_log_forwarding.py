@@ -5,16 +5,30 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
+import ssl
+import struct
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from node_agent.interfaces import LogLine, Paths
+from node_agent.logs import forwarding
 from node_agent.logs.forwarding import Forwarder, origin
+from node_agent.logs.joining import LONGEST, LineJoiner
 from node_agent.logs.log_files import Logs
-from node_agent.logs.sinks import fluentd_message, gelf_chunks, gelf_message, journal_message, syslog_message
-from pyswarm.objects import Node, NodeDescription, Task
+from node_agent.logs.sinks import (
+    Sink,
+    fluentd_message,
+    gelf_chunks,
+    gelf_message,
+    journal_message,
+    open_sink,
+    syslog_message,
+)
+from pyswarm.objects import Node, NodeDescription, Task, TaskStatus
 from pyswarm.specs import ContainerSpec, Driver, TaskSpec
 from pyswarm.validation.log_drivers import problem
 
@@ -36,7 +50,8 @@ def _task(driver: str = "syslog", **options: str) -> Task:
 def test_each_protocols_message() -> None:
     who = origin(_task(tag="{{.Name}}/{{.ID}}", env="A, C", labels="l"), NODE)
     assert (who.tag, who.extra) == ("shop_web.2.t1/t1", {"l": "m", "A": "1"})
-    assert syslog_message(LINE, who, 3, "").startswith("<27>Nov 14 22:13:20 host1 shop_web.2.t1/t1[")
+    assert syslog_message(LINE, who, 3, "").startswith("<27>Nov 14 22:13:20 shop_web.2.t1/t1[")
+    assert syslog_message(LINE, who, 3, "rfc3164").startswith("<27>Nov 14 22:13:20 host1 shop_web.2.t1/t1[")
     assert syslog_message(LINE, who, 16, "rfc5424").startswith(
         "<131>1 2023-11-14T22:13:20+00:00 host1 shop_web"
     )
@@ -76,6 +91,13 @@ def test_large_messages_are_datagrams_with_numbers() -> None:
         (Driver(name="gelf"), "needs the option gelf-address"),
         (Driver(name="journald", options={"gelf-address": "x"}), "has no option 'gelf-address'"),
         (Driver(name="fluentd", options={"fluentd-address": "host:24224", "tag": "x"}), ""),
+        (Driver(name="fluentd", options={"fluentd-address": "tls://host:24224"}), ""),
+        (
+            Driver(name="journald", options={"tag": "{{.Nmae}}"}),
+            "tag: there is no field .Nmae: use one of .ID",
+        ),
+        (Driver(name="journald", options={"tag": "{{.Name"}), "tag: template"),
+        (Driver(name="journald", options={"tag": "{{index .ContainerEnv 3}}"}), ""),
         (Driver(name="json-file", options={"anything": "x"}), ""),
     ],
 )
@@ -104,3 +126,103 @@ async def test_lines_reach_the_server_once(tmp_path: Path) -> None:
         assert [server.recv(1000).rpartition(b": ")[2] for _ in range(3)] == [b"one", b"two", b"as old"]
         with pytest.raises(BlockingIOError):
             server.recv(1000)
+
+
+def test_tags_and_extra_fields_know_what_dockers_do() -> None:
+    tag = '{{index .ContainerLabels "com.docker.swarm.service.name"}}@{{.Hostname}}/{{.ImageID}}'
+    task = _task(tag=tag, labels="com.docker.swarm.task.id", labels_regex="^l$", env_regex="^(B|C)")
+    who = origin(replace(task, status=TaskStatus(image_id="sha256:" + "a" * 64)), NODE)
+    assert who.tag == "shop_web@host1/" + "a" * 12
+    assert who.extra == {"com.docker.swarm.task.id": "t1", "l": "m", "B": "2"}
+    assert origin(_task(tag="{{index .ContainerEnv 9}}"), NODE).tag == "t1", "the lines are still sent"
+
+
+def test_only_very_long_lines_are_split_and_their_parts_are_marked() -> None:
+    joiner = LineJoiner()
+    pieces = [b"x" * (LONGEST // 2)] * 3 + [b"y\n", b"next\n"]
+    (head, first), (tail, second), (_, whole) = filter(
+        None, (joiner.add(replace(LINE, data=d)) for d in pieces)
+    )
+    assert head.data + tail.data == b"".join(pieces[:4])
+    assert first and second and first.line_id == second.line_id and whole is None
+    assert [(first.ordinal, first.last), (second.ordinal, second.last)] == [(1, False), (2, True)]
+    assert b"CONTAINER_PARTIAL_MESSAGE=true" in journal_message(head, origin(_task(), NODE), first)
+
+
+@pytest.mark.parametrize("failing_at", range(5))
+async def test_pieces_are_joined_and_sent_once_whenever_the_server_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failing_at: int
+) -> None:
+    paths = Paths(state=tmp_path / "state", run=tmp_path / "run")
+    paths.log("t1").parent.mkdir(parents=True)
+    records = ['stdout P {"a":', "stderr F one", "stderr F two", "stdout F 1}", "stdout P no newline"]
+    paths.log("t1").write_text(
+        "".join(f"2023-11-14T22:13:20.00000000{n}+00:00 {r}\n" for n, r in enumerate(records))
+    )
+    (paths.run / "exits").mkdir(parents=True)
+    (paths.run / "exits" / "t1").write_text("0")
+    received: list[bytes] = []
+    failures = [failing_at]
+
+    def take(line: LogLine, part: object) -> tuple[()]:
+        if len(received) in failures:
+            failures.clear()
+            raise ConnectionResetError
+        received.append(line.data)
+        return ()
+
+    monkeypatch.setattr(forwarding, "open_sink", lambda *_: Sink(socket.socket(), take))
+    monkeypatch.setattr(forwarding, "RETRY", 0)
+    for _ in range(2):
+        async with asyncio.timeout(30), asyncio.TaskGroup() as group:
+            Forwarder(paths, Logs(paths), NODE).keep({"t1": _task()}, group)
+    assert received == [b"one\n", b"two\n", b'{"a":1}\n', b"no newline"]
+
+
+def test_fluentd_gets_nanoseconds_and_must_acknowledge() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as pool:
+        options = {"fluentd-address": f"127.0.0.1:{server.getsockname()[1]}"}
+        options |= {"fluentd-sub-second-precision": "true", "fluentd-request-ack": "true"}
+        sink = open_sink("fluentd", options, origin(_task(), NODE))
+        with server.accept()[0] as client:
+            sending = pool.submit(sink.send, LINE)
+            message = client.recv(4096)
+            assert message[:1] == b"\x94"
+            assert b"\xd7\x00" + struct.pack(">II", 1_700_000_000, 123_456_789) in message
+            client.sendall(b"\x81\xa3ack\xb8" + message[-24:])
+            sending.result()
+        with pytest.raises(ConnectionError):
+            sink.send(LINE)
+        sink.close()
+
+
+def test_syslog_over_tls_counts_octets_and_skips_empty_lines(tmp_path: Path) -> None:
+    pem = tmp_path / "server.pem"
+    request = [
+        "req",
+        "-x509",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-subj",
+        "/CN=logs",
+        "-keyout",
+        pem,
+        "-out",
+        pem,
+    ]
+    subprocess.run(["openssl", *request], check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(pem)
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as pool:
+        options = {"syslog-address": f"tcp+tls://127.0.0.1:{server.getsockname()[1]}"}
+        options |= {"syslog-format": "rfc5424", "syslog-tls-skip-verify": "true"}
+        opening = pool.submit(open_sink, "syslog", options, origin(_task(), NODE))
+        with context.wrap_socket(server.accept()[0], server_side=True) as client:
+            sink = opening.result()
+            sink.send(replace(LINE, data=b"\n"))
+            sink.send(LINE)
+            length, _, message = client.recv(4096).partition(b" ")
+            sink.close()
+    assert int(length) == len(message)
+    assert message.endswith("grüße".encode())
