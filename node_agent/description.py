@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import ipaddress
 import os
 import platform
 import socket
+from collections.abc import Iterable
 from pathlib import Path
 
 from node_agent.health.facts import meminfo
@@ -19,6 +21,7 @@ from pyswarm.specs import GenericResource, Platform, Resources
 from pyswarm.status import docker_socket
 from pyswarm.validation.log_drivers import FORWARDING
 
+_TEST_NETWORKS = ipaddress.ip_network("198.18.0.0/15")
 PLUGINS = (
     *("Log/json-file", "Log/local", *(f"Log/{name}" for name in FORWARDING)),
     *("Network/bridge", "Network/overlay", "Volume/local"),
@@ -44,6 +47,13 @@ def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescr
         devices=tuple(devices),
         docker_socket=any(Path(path).is_socket() for path in docker_socket.PATHS),
     )
+
+
+def subnets_differ(reported: Iterable[str], current: Iterable[str]) -> bool:
+    """Return whether the managers need to hear of the machine's current subnets. Those of labs do not count: they come
+    and go often, and lie in a range that no address pool uses (RFC 2544)."""
+    changed = map(ipaddress.ip_network, set(reported) ^ set(current))
+    return any(subnet.network_address not in _TEST_NETWORKS for subnet in changed)
 
 
 def os_name() -> str:

@@ -28,7 +28,7 @@ from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
-from node_agent.description import describe
+from node_agent.description import describe, subnets_differ
 from node_agent.docker_socket import engine_socket
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
@@ -78,7 +78,8 @@ IDLE_PERIOD = 5.0
 COLLECT_PERIOD = 300.0
 TRASH_PERIOD = 5.0
 WIREGUARD_PERIOD = 60.0
-DEVICES_PERIOD = 60.0
+MACHINE_PERIOD = 60.0
+SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
@@ -366,7 +367,8 @@ class Agent:
                     self._collect_images,
                     self._sweep_trash,
                     lambda: self._renew_wireguard_key(session),
-                    lambda: self._follow_devices(session),
+                    lambda: self._follow_machine(session),
+                    lambda: self._follow_subnets(session),
                     lambda: self._follow_health(session),
                     lambda: keep_known(session, lambda: self._config),
                 ]
@@ -410,34 +412,47 @@ class Agent:
                 log.warning("cannot make room on the disk: %s", error)
 
     async def _renew_wireguard_key(self, session: Session) -> None:
-        """Tell the managers, in a new session, of another key, and of WireGuard that was installed or removed."""
+        """Report a new WireGuard key to the managers, and that WireGuard was installed or removed."""
         while True:
             await asyncio.sleep(WIREGUARD_PERIOD)
             if await self._network.renew_wireguard_key(self._clock.now(), WIREGUARD_KEY_LIFETIME):
-                session.reconnect()
+                session.update_description()
 
-    async def _follow_devices(self, session: Session) -> None:
-        """Tell the managers, in a new session, of devices that came or went."""
+    async def _follow_machine(self, session: Session) -> None:
+        """Report changes of the machine: devices, CPUs, memory and kernel features. The host name stays until the
+        agent restarts, because running tasks and placement constraints refer to it."""
         while True:
-            await asyncio.sleep(in_step(DEVICES_PERIOD))
-            devices = cdi.read()
-            if tuple(devices) != self._description.devices:
-                found = describe(self._config, self._runtime.cgroup, devices)
-                self._description = replace(found, findings=self._health.findings())
-                session.reconnect()
+            await asyncio.sleep(in_step(MACHINE_PERIOD))
+            found = replace(
+                describe(self._config, self._runtime.cgroup, cdi.read()),
+                hostname=self._description.hostname,
+                findings=self._description.findings,
+            )
+            if found != self._description:
+                self._description = found
+                session.update_description()
+
+    async def _follow_subnets(self, session: Session) -> None:
+        """Report networks that the machine is connected to later, such as a VPN, so that new overlays avoid them."""
+        while True:
+            await asyncio.sleep(in_step(SUBNETS_PERIOD))
+            with contextlib.suppress(PyswarmError):
+                subnets = await asyncio.to_thread(self._network.machine_subnets)
+                if session.said is not None and subnets_differ(session.said.subnets, subnets):
+                    session.update_description()
 
     async def _follow_health(self, session: Session) -> None:
-        """Tell the managers, in a new session, of what has become wrong with this machine, or right again."""
+        """Report findings about this machine when they appear or go away."""
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
-            with contextlib.suppress(OSError):  # out of processes or files: the next look comes soon
+            with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
                 await self._health.look(session.clock_offset)
             found = self._health.findings()
             if {(f.check, f.severe) for f in found} != {
                 (f.check, f.severe) for f in self._description.findings
             }:
                 self._description = replace(self._description, findings=found)
-                session.reconnect()
+                session.update_description()
 
     async def _rotate_logs(self) -> None:
         """And send on what is to go elsewhere."""

@@ -177,8 +177,9 @@ class Session:
         """The connection and the session's id, while there is one."""
         self._begun: float | None = None
         """When the manager that was tried last has taken this node (monotonic), if it has."""
-        self._anew = False
-        """Whether a new session was asked for: it begins without a pause, with the manager of the last one first."""
+        self._anew = ""
+        """Why a new session was requested, if one was. It begins without a pause."""
+        self._description_changed = asyncio.Event()
         self._ending: asyncio.Event | None = None
         """Of the session that is on, or being begun: set to end it."""
         self.clock_offset = 0.0
@@ -197,7 +198,7 @@ class Session:
         backoff = BACKOFF_MIN
         while not self._left:
             started = self._clock.monotonic()
-            self._anew = False
+            self._anew = ""
             reasons: list[PyswarmError] = []
             search = LeaderSearch(self._known())
             for manager in search:
@@ -210,7 +211,8 @@ class Session:
                         reasons.clear()
                     reasons.append(_reason(group))
                     search.refused(reasons[-1])
-                    log.warning("session with manager %s ended: %s", manager, reasons[-1])
+                    level = logging.INFO if self._anew else logging.WARNING
+                    log.log(level, "session with manager %s ended: %s", manager, reasons[-1])
                 if self._anew or self._left:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
                     break
@@ -234,6 +236,7 @@ class Session:
         try:
             stub = Stub(connection, RPC_TIMEOUT)
             join_addr, api_addr = self._manager_addresses()
+            self._description_changed.clear()
             request = SessionRequest(
                 description=self._describe(),
                 addr=self._addr,
@@ -254,7 +257,7 @@ class Session:
                 self.said = request.description
                 if request.going_down:
                     self._warned.set()
-                await self._serve(stub, first.session_id, messages, self._ending, near=manager == api_addr)
+                await self._serve(stub, first, messages, self._ending, near=manager == api_addr)
         finally:
             self.said = self._ending = None
             self._registered("")
@@ -288,9 +291,13 @@ class Session:
         stub, _ = self._connection()
         return await stub.unary("CA.Renew", RenewRequest(csr=csr))
 
-    def reconnect(self) -> None:
-        """Begin a new session: with a renewed certificate, or other addresses to tell."""
-        self._anew = True
+    def update_description(self) -> None:
+        """Send the managers this node's current description. The session and its streams (exec, logs) continue."""
+        self._description_changed.set()
+
+    def reconnect(self, reason: str = "this node's role or certificate has changed") -> None:
+        """End the session, and with it all its streams, and begin a new one."""
+        self._anew = reason
         if self._ending is not None:
             self._ending.set()
 
@@ -304,7 +311,7 @@ class Session:
     async def go_down(self) -> None:
         """Tell the managers that this machine is shutting down; returns when they know, or do not answer."""
         self._going_down = True
-        self.reconnect()
+        self.reconnect("this machine is shutting down")
         await _at_most(FAREWELL, self._warned.wait())
 
     async def leave(self) -> None:
@@ -314,12 +321,12 @@ class Session:
         if self._current is not None:
             with suppress(PyswarmError):
                 await self._current[0].unary("Dispatcher.Leave", Empty())
-        self.reconnect()
+        self.reconnect("this machine is shutting down")
 
     async def _serve(
         self,
         stub: Stub,
-        session: str,
+        first: SessionMessage,
         messages: AsyncIterator[SessionMessage],
         ending: asyncio.Event,
         *,
@@ -327,6 +334,7 @@ class Session:
     ) -> None:
         for update in self._worker.statuses():
             self._outbox.put(update)
+        session = first.session_id
         self._current = (stub, session)
         try:
             async with asyncio.TaskGroup() as group:
@@ -336,13 +344,14 @@ class Session:
                 group.create_task(self._assignments(stub, session))
                 group.create_task(self._report(stub, session))
                 group.create_task(self._report_stats(stub, session))
+                group.create_task(self._report_description(stub, first))
                 group.create_task(self._listen(stub, session))
         finally:
             self._current = None
 
     async def _until_reconnect(self, asked: asyncio.Event) -> None:
         await asked.wait()
-        raise Unavailable("this node's role or certificate has changed")
+        raise Unavailable(self._anew)
 
     async def fetch_image(self, reference: str) -> AsyncGenerator[tuple[str, bytes]]:
         """A copy of an image from a node that has it, as pieces of named files. NotFound when none has it,
@@ -405,6 +414,19 @@ class Session:
                 "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, updates=batch)
             )
             self._outbox.confirm(batch)
+
+    async def _report_description(self, stub: Stub, first: SessionMessage) -> None:
+        while True:
+            await self._description_changed.wait()
+            if not first.takes_descriptions:
+                self.reconnect(
+                    "this node's description has changed, and the manager is too old to take it otherwise"
+                )
+                return
+            self._description_changed.clear()
+            request = UpdateStatusRequest(session_id=first.session_id, description=self._describe())
+            await stub.unary("Dispatcher.UpdateStatus", request)
+            self.said = request.description
 
     async def _report_stats(self, stub: Stub, session: str) -> None:
         while True:

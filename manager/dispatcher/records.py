@@ -13,6 +13,7 @@ from pyswarm.errors import PermissionDenied, Removed
 from pyswarm.objects import (
     ManagerStatus,
     Node,
+    NodeDescription,
     NodeState,
     NodeStatus,
     Task,
@@ -44,6 +45,13 @@ def register(tx: Transaction, request: SessionRequest, peer: Peer) -> Node:
     if node.status.state == NodeState.DOWN and state == NodeState.READY:
         keep_survivors(tx, node.id, frozenset(request.running_tasks))
     return changed
+
+
+def redescribe(tx: Transaction, description: NodeDescription, peer: Peer) -> None:
+    """Store the description that a registered node has sent, and leave its status as it is."""
+    node = tx.view.get(Node, peer.node_id)
+    if node is not None and node.description != description:
+        tx.put(replace(node, description=description))
 
 
 def _manager_status(node: Node, request: SessionRequest) -> ManagerStatus | None:

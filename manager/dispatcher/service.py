@@ -24,7 +24,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
-from manager.dispatcher.records import mark_down, mark_left, mark_restarting, register, report
+from manager.dispatcher.records import mark_down, mark_left, mark_restarting, redescribe, register, report
 from manager.dispatcher.usage_history import Figures
 from manager.keys.trust import trust_of
 from manager.state import Changed, View
@@ -205,6 +205,7 @@ class Dispatcher:
             heartbeat_period=self._announced(session),
             data_path_port=self._spec().data_path_port,
             root_ca=self._trust(),
+            takes_descriptions=True,
         )
 
     def _trust(self) -> str:
@@ -440,6 +441,9 @@ class Dispatcher:
         if request.applied:
             for node_id, released in self._draining.applied(peer.node_id, request.applied).items():
                 self._send(node_id, Assignments(complete=False, released=released))
+        if (description := request.description) is not None:
+            registration.check(SessionRequest(description=description))
+            await self._controller.submit(lambda tx: redescribe(tx, description, peer))
         if request.stats:
             await self._controller.read(lambda view: self._take_stats(view, request.stats, peer))
         if request.updates:

@@ -45,6 +45,8 @@ class SessionMessage(Message):
     """host:port of every manager's API, for reconnecting."""
     heartbeat_period: float = 1.0
     data_path_port: int = 4789
+    takes_descriptions: bool = False
+    """Whether this manager reads `UpdateStatusRequest.description`. Those of 0.2.0 need a new session instead."""
     root_ca: str = ""
     """PEM of the roots to trust from now on; "" leaves them as they are."""
 
@@ -75,6 +77,8 @@ class UpdateStatusRequest(Message):
     stats: tuple[ContainerStats, ...] = ()
     applied: int = 0
     """The last `Assignments.acknowledge` that the node's tables agree with."""
+    description: NodeDescription | None = None
+    """The node's description, if it has changed during the session."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,6 +13,7 @@ import grpc.aio
 import pytest
 
 from node_agent import session as module
+from node_agent.description import subnets_differ
 from node_agent.session import Inputs, Outbox, Session
 from pyswarm.api import (
     AnswerInput,
@@ -40,6 +41,8 @@ class Manager:
     """A dispatcher whose answers a test decides."""
 
     sessions: int = 0
+    takes_descriptions: bool = True
+    descriptions: list[NodeDescription] = field(default_factory=list[NodeDescription])
     reports: list[TaskStatusUpdate] = field(default_factory=list[TaskStatusUpdate])
     applied: list[int] = field(default_factory=list[int])
     assignments: Sequence[Assignments] = (Assignments(),)
@@ -71,10 +74,16 @@ class Manager:
             return
         self.sessions += 1
         self.told.append(request.description.certificate_issuer)
+        self.descriptions.append(request.description)
         self.registering()
         if request.going_down:
             self.goodbyes.append("going down")
-        yield SessionMessage(session_id=str(self.sessions), heartbeat_period=0.05, managers=self.managers)
+        yield SessionMessage(
+            session_id=str(self.sessions),
+            heartbeat_period=0.05,
+            managers=self.managers,
+            takes_descriptions=self.takes_descriptions,
+        )
         await self.note()
         await asyncio.Event().wait()
 
@@ -94,6 +103,8 @@ class Manager:
             self.refuse -= 1
             raise Unavailable("not now")
         self.reports += request.updates
+        if request.description is not None and self.takes_descriptions:
+            self.descriptions.append(request.description)
         if request.applied:
             self.applied.append(request.applied)
         await self.note()
@@ -301,6 +312,26 @@ async def test_what_changes_while_a_node_registers_is_told_after_it(
         assert manager.told == ["old", "new"]
         await rig.worker.applied.get()
         assert rig.session.said == NodeDescription(certificate_issuer="new")
+
+
+@pytest.mark.parametrize(("current_manager", "sessions"), [(True, 1), (False, 2)])
+async def test_a_changed_description_ends_the_session_only_with_an_older_manager(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, current_manager: bool, sessions: int
+) -> None:
+    manager, facts = Manager(takes_descriptions=current_manager), [NodeDescription()]
+    async with agent(manager, tmp_path, monkeypatch, describe=lambda: facts[-1]) as rig:
+        await rig.worker.applied.get()
+        facts.append(NodeDescription(subnets=("10.8.0.0/24",)))
+        rig.session.update_description()
+        await manager.until(lambda: manager.descriptions == facts)
+        assert manager.sessions == sessions
+
+
+def test_a_new_subnet_is_reported_unless_it_is_a_labs() -> None:
+    lan = ("192.168.1.0/24",)
+    assert subnets_differ(lan, (*lan, "10.8.0.0/24"))
+    assert subnets_differ((*lan, "fd00::/64"), lan)
+    assert not subnets_differ(lan, (*lan, "198.18.97.0/24"))
 
 
 async def test_a_gap_in_the_assignments_begins_a_new_session(

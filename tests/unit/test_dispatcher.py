@@ -25,7 +25,7 @@ from pyswarm.api import (
     UpdateStatusRequest,
 )
 from pyswarm.concurrency import run_concurrently, until_first
-from pyswarm.errors import NotFound, PermissionDenied, Unavailable
+from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
 from pyswarm.objects import (
     Assignments,
     ContainerStats,
@@ -65,6 +65,23 @@ async def register(leader: Leader, node_id: str) -> tuple[SessionMessage, AsyncI
 
 async def beat(leader: Leader, session: SessionMessage, node_id: str) -> None:
     await leader.dispatcher.heartbeat(HeartbeatRequest(session_id=session.session_id), peer(node_id))
+
+
+async def test_a_description_is_updated_within_the_session_and_checked_like_a_registration() -> None:
+    async with leading(objects=[node("n1")]) as leader:
+        first, _ = await register(leader, "n1")
+        assert first.takes_descriptions
+
+        async def describe(subnet: str) -> None:
+            description = replace(REQUEST.description, subnets=(subnet,))
+            request = UpdateStatusRequest(session_id=first.session_id, description=description)
+            await leader.dispatcher.update_status(request, peer("n1"))
+
+        await describe("10.8.0.0/24")
+        with pytest.raises(Invalid, match="subnets"):
+            await describe("no subnet")
+        assert (await leader.node("n1")).description.subnets == ("10.8.0.0/24",)
+        await beat(leader, first, "n1")
 
 
 async def test_registering_makes_the_node_ready_and_tells_it_what_it_is() -> None:
