@@ -1,8 +1,7 @@
-"""The client of the control API: what the command line, the Engine API and tests call.
+"""The control API client, used by the command line, the Engine API and tests.
 
-Methods take and return specs and objects, and raise the errors of `pyswarm.errors`. One `Client` is one
-channel; use it as `async with Client.local(socket) as client`.
-"""
+Methods take and return specs and objects, and raise the errors of `pyswarm.errors`. Each `Client` is one gRPC channel;
+use it as `async with Client.local(socket) as client`."""
 
 from __future__ import annotations
 
@@ -89,7 +88,7 @@ if TYPE_CHECKING:
 ObjectT = TypeVar("ObjectT", bound=Object)
 
 WRITE_CHANCES = 100
-"""How often a write is tried that others keep coming before."""
+"""Maximum number of attempts for a write that keeps losing to concurrent writes."""
 Spec = ServiceSpec | NetworkSpec | VolumeSpec | SecretSpec | ConfigSpec | NodeSpec | ClusterSpec
 
 _BOX: Mapping[type, str] = {
@@ -114,17 +113,19 @@ _KIND: Mapping[type, Kind] = {
 
 
 def box(spec: Spec) -> SpecBox:
-    """The message that carries one spec."""
+    """Wrap a spec in a SpecBox message."""
     return SpecBox(**{_BOX[type(spec)]: spec})  # pyright: ignore[reportArgumentType] - the table pairs them
 
 
 def unbox(answer: ObjectBox) -> Object:
-    """The one object in a box."""
+    """Return the single object in an ObjectBox."""
     for name in _KIND.values():
         obj = getattr(answer, name)
         if obj is not None:
             return cast("Object", obj)
-    raise Unavailable("the manager sent an empty answer: are its version and this one's more than one apart?")
+    raise Unavailable(
+        "the manager sent an empty response: check that its version and this client's are at most one release apart"
+    )
 
 
 def _connected(target: str, tls: TLS | None, timeout: float) -> Stub:
@@ -144,16 +145,16 @@ class Client:
         *,
         stub: Stub | LocalStub | None = None,
     ) -> None:
-        """`stub` carries the calls, if it is given."""
-        # `LocalStub` has single calls alone, and who brings one makes no others.
+        """If `stub` is given, it carries the calls instead of a new channel."""
+        # `LocalStub` supports only simple calls, and a caller that passes one makes no others.
         self._stub = cast("Stub", stub) if stub is not None else _connected(target, tls, timeout)
         self.target = target
         self._news: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
 
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
-        """Over the manager's unix socket. Raises Unavailable when there is none, PermissionDenied when this user
-        may not reach it. `at_once`: for single calls, which need no event loop (`local_calls`)."""
+        """Connect through the manager's Unix socket. Raises Unavailable if there is none, and PermissionDenied if this
+        user cannot access it. `at_once` makes simple calls without an event loop (see `sync_grpc`)."""
         try:
             there = socket.exists()
         except PermissionError:
@@ -168,7 +169,7 @@ class Client:
         if not there:
             raise Unavailable(
                 f"cannot connect to the pyswarm manager at unix://{socket}: is this node in a cluster? "
-                "Start one with `pyswarm init`, or name a manager with --host or --context"
+                "Create one with `pyswarm init`, or select a manager with --host or --context"
             )
         if not at_once:
             return cls(f"unix:{socket}", timeout=timeout)
@@ -190,8 +191,8 @@ class Client:
         await self._stub.close()
 
     def speaking_for(self, caller: Peer) -> Self:
-        """The same connection as somebody else's, who has come to a process of the manager's own. It is closed with
-        this one."""
+        """Return a client on the same connection that acts for `caller`, a user of one of the manager's own processes.
+        Closing this client closes it too."""
         other = copy(self)
         other._stub = self._stub.speaking_for(caller)
         return other
@@ -202,7 +203,7 @@ class Client:
         return await self._stub.unary("Control.Info", Empty())
 
     async def list(self, kind: Kind, filters: Sequence[tuple[str, str]] = ()) -> ListResponse:
-        """Objects of one kind, sorted by the manager; see ListRequest for the filters."""
+        """List all objects of one kind, sorted by the manager. See ListRequest for the filters."""
         page = await self.page(kind, filters)
         if not page.next:
             return page
@@ -215,7 +216,7 @@ class Client:
     async def page(
         self, kind: Kind, filters: Sequence[tuple[str, str]] = (), after: str = "", *, counted: bool = False
     ) -> ListResponse:
-        """A part of that list: the first, or the one that another names as `next`."""
+        """Return one page of that list: the first, or the one that a previous page's `next` points to."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
         request = ListRequest(kind=kind, filters=pairs, after=after, counted=counted)
         return await self._stub.unary("Control.List", request)
@@ -223,13 +224,13 @@ class Client:
     async def counted(
         self, filters: Sequence[tuple[str, str]] = ()
     ) -> tuple[Sequence[Service], Mapping[str, ServiceCounts]]:
-        """Services, and by their ids how many of their tasks run."""
+        """Return the services, and their task counts by service id."""
         pages = [await self.page("service", filters, counted=True)]
         while pages[-1].next:
             pages.append(await self.page("service", filters, pages[-1].next, counted=True))
         found = [each for page in pages for each in page.services]
         counts = [each for page in pages for each in page.counts]
-        if len(counts) != len(found):  # an older manager leads
+        if len(counts) != len(found):  # the leader runs an older version
             return found, counts_of(found, await self.tasks())
         return found, {
             each.id: ServiceCounts(its.running, its.desired, its.completed)
@@ -258,17 +259,17 @@ class Client:
         return (await self.list("config", filters)).configs
 
     async def get(self, cls: type[ObjectT], ref: str) -> ObjectT:
-        """By id, name or unique beginning of an id; NotFound says `no such service: x`."""
+        """Get an object by id, name or unique id prefix. Raises NotFound (`no such service: x`)."""
         answer = await self._stub.unary("Control.Get", GetRequest(kind=_KIND[cls], ref=ref))
         return cast("ObjectT", unbox(answer))
 
     async def with_last_run(self, ref: str) -> tuple[Service, Task | None]:
-        """A service, and see `GetRequest.last_run`."""
+        """Get a service and, for a standalone container, its latest task (see `GetRequest.last_run`)."""
         answer = await self._stub.unary("Control.Get", GetRequest(kind="service", ref=ref, last_run=True))
         return answer.service, answer.task
 
     async def create(self, spec: Spec, *, resolve_image: str = "always") -> Object:
-        """The new object. Conflict when the name is taken."""
+        """Create an object and return it. Raises Conflict if the name is taken."""
         request = CreateRequest(spec=box(spec), resolve_image=resolve_image)
         return unbox(await self._stub.unary("Control.Create", request, timeout=120))
 
@@ -281,7 +282,7 @@ class Client:
         resolve_image: str = "always",
         previous_login: bool = False,
     ) -> Object:
-        """Write `spec` over that of `obj`: Conflict if somebody has written another one since it was read."""
+        """Replace the spec of `obj`. Raises Conflict if the spec has changed since `obj` was read."""
         request = UpdateRequest(
             kind=_KIND[type(obj)],
             id=obj.id,
@@ -295,8 +296,8 @@ class Client:
     async def amend(
         self, service: Service, change: Callable[[ServiceSpec], ServiceSpec], *, force: bool = False
     ) -> Service:
-        """Write a `change` of the spec, whatever others have made of it since it was read. The image stays pinned as
-        it is."""
+        """Apply `change` to the service's latest spec, retrying after concurrent writes. The image stays pinned to its
+        digest."""
 
         def request(now: Service) -> UpdateRequest:
             return UpdateRequest(
@@ -311,24 +312,25 @@ class Client:
         return await self._write(service, request)
 
     async def rollback(self, service: Service) -> Service:
-        """Go back to the previous spec; Invalid when there is none."""
+        """Roll back to the previous spec. Raises Invalid if there is none."""
         request = UpdateRequest(kind="service", id=service.id, rollback=True)
         return await self._write_over(service, request, "spec", "previous_spec")
 
     async def move(self, volume: Volume, node: str) -> Volume:
-        """Let the volume move to the node (name or id), with its data: `Volume.move` tells how far it is."""
+        """Start moving the volume and its data to a node (name or id). `Volume.move` reports the progress."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)
         return await self._write_over(volume, request, "node_id", "move")
 
     async def bind(self, volume: Volume, node: str) -> Volume:
-        """Say that the volume's data is on the node (name or id; "" for any): its tasks run there, and leave
-        other nodes. Nothing is copied."""
+        """Declare that the volume's data is on a node (name or id; "" for any), without copying anything. Its tasks
+        then run there and leave other nodes."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node)
         return await self._write_over(volume, request, "node_id", "move")
 
     async def _write_over(self, read: ObjectT, request: UpdateRequest, *decisive: str) -> ObjectT:
-        """Conflict only where one of the `decisive` fields is not as it was `read`. An object's version also grows with
-        all that managers note of it: a node's health, the progress of an update, a volume's copies."""
+        """Write the request, raising Conflict only if one of the `decisive` fields has changed since `read`. An
+        object's version also grows with status changes, such as a node's health, an update's progress or a volume's
+        copies."""
 
         def over(now: ObjectT) -> UpdateRequest:
             same = all(getattr(now, name) == getattr(read, name) for name in decisive)
@@ -337,7 +339,7 @@ class Client:
         return await self._write(read, over)
 
     async def _write(self, obj: ObjectT, request: Callable[[ObjectT], UpdateRequest]) -> ObjectT:
-        """Send the request for the object, and again for a newer version that came before it."""
+        """Send the request for the object, and retry with the newer version after a concurrent write."""
         chances = WRITE_CHANCES
         while True:
             try:
@@ -352,14 +354,15 @@ class Client:
                 obj = newer
 
     async def back_up(self, volume: Volume) -> Volume:
-        """Have a backup made: `Volume.backups` tells what became of it."""
+        """Request a backup of the volume. `Volume.backups` reports the result."""
         request = UpdateRequest(kind="volume", id=volume.id, back_up=True)
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 
     async def restore(self, volume: Volume, snapshot: str, node: str = "") -> Volume:
-        """Let the volume go on from a backup, on the node or its home: `Volume.move` tells how far it is."""
-        if not snapshot:  # the same request without one says where the volume is
-            raise Invalid("the backup has no name: give its id, or latest")
+        """Start restoring the volume from a backup, on `node` or on its home node. `Volume.move` reports the
+        progress."""
+        if not snapshot:  # without a snapshot, the same request would bind the volume to the node
+            raise Invalid("no backup specified: give its id, or latest")
         request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node)
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 
@@ -375,7 +378,7 @@ class Client:
         return await self._stub.unary("Control.RemoveStack", RemoveStackRequest(stack=stack))
 
     async def join_tokens(self, rotate: RotateRequest | None = None) -> JoinTokensResponse:
-        """The current tokens, after rotating what `rotate` says."""
+        """Return the current join tokens, after rotating those that `rotate` selects."""
         return await self._stub.unary("Control.JoinTokens", rotate or RotateRequest())
 
     async def rotate_ca(
@@ -386,14 +389,14 @@ class Client:
         cert_expiry: float = 0.0,
         external_cas: Sequence[ExternalCA] = (),
     ) -> None:
-        """Begin to replace the root CA; see RotateCARequest."""
+        """Start rotating the root CA. See RotateCARequest."""
         request = RotateCARequest(
             cert=cert, key=key, cert_expiry=cert_expiry, external_cas=tuple(external_cas)
         )
         await self._stub.unary("Control.RotateCA", request)
 
     async def unlock_key(self, *, rotate: bool = False) -> str:
-        """The key that unlocks managers; "" where they are not locked."""
+        """Return the managers' unlock key, or "" if autolock is disabled."""
         return (await self._stub.unary("Control.UnlockKey", UnlockKeyRequest(rotate=rotate))).key
 
     async def unlock(self, key: str) -> None:
@@ -401,7 +404,7 @@ class Client:
         await self._stub.unary("Lock.Unlock", UnlockRequest(key=key))
 
     async def issue_client(self, name: str, csr: str, user: str = "") -> IssueClientResponse:
-        """A client certificate for a context on another machine: the `user`'s, or of who asks."""
+        """Issue a client certificate for a context on another machine, for `user` or else for the caller."""
         return await self._stub.unary(
             "Control.IssueClient", IssueClientRequest(name=name, csr=csr, user=user)
         )
@@ -412,7 +415,7 @@ class Client:
         return (await self._stub.unary("Control.Users", Empty())).users
 
     async def save_user(self, request: SaveUserRequest) -> User:
-        """As it is now."""
+        """Create or update a user, and return the result."""
         return await self._stub.unary("Control.SaveUser", request)
 
     async def remove_user(self, name: str) -> None:
@@ -424,14 +427,14 @@ class Client:
         await self._stub.unary("Control.SetPassword", request)
 
     async def sign_in(self, name: str, password: str, source: str) -> SignInResponse:
-        """For a process of the manager's own, which asks on by `speaking_for(Peer("user", session=...))`. Raises
-        PermissionDenied."""
+        """Sign a user in, on behalf of one of the manager's own processes, which then uses `speaking_for(Peer("user",
+        session=...))`. Raises PermissionDenied."""
         return await self._stub.unary(
             "Control.SignIn", SignInRequest(name=name, password=password, source=source)
         )
 
     async def sign_out(self) -> None:
-        """End the session by which this is asked."""
+        """End the session that makes this call."""
         await self._stub.unary("Control.SignOut", Empty())
 
     async def stats(self, tasks: Sequence[str] = ()) -> tuple[ContainerStats, ...]:
@@ -448,14 +451,14 @@ class Client:
         brief: bool = False,
         marked: bool = False,
     ) -> AsyncIterator[EventMessage]:
-        """Changes as they are committed; with `snapshot` first all that exists, then `synced`. See EventsRequest."""
+        """Stream changes as they are committed. With `snapshot`, the existing objects come first, then `synced`. See
+        EventsRequest."""
         pairs = tuple(Filter(key=k, value=v) for k, v in filters)
         request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief, marked=marked)
         return self._stub.stream("Control.Events", request)
 
     async def news(self, *filters: tuple[str, str]) -> None:
-        """Return when it is worth another look at what passes these filters of events; see
-        `pyswarm.remote.change_notifier`."""
+        """Wait until objects that match these event filters may have changed. See `pyswarm.remote.change_notifier`."""
         from pyswarm.remote.change_notifier import ChangeNotifier
 
         if filters not in self._news:
@@ -463,36 +466,38 @@ class Client:
         await self._news[filters].wait()
 
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:
-        """What tasks use, every few seconds: first with the last hour. See FiguresRequest."""
+        """Stream the tasks' resource usage every few seconds, starting with the last hour's history. See
+        FiguresRequest."""
         return self._stub.stream("Control.Figures", FiguresRequest(services=tuple(services)))
 
     def logs(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
-        """Whole lines, each with its newline; but for the last one of a task that ended without, and for those of
-        more than a mebibyte."""
+        """Stream whole log lines. Each ends with a newline, except a task's unterminated last line and lines over 1
+        MiB."""
         from pyswarm.logs.batches import unpacked  # it needs what most commands do without
 
         return whole_lines(unpacked(self.log_batches(request)))
 
     def log_batches(self, request: LogsRequest) -> AsyncIterator[LogMessage]:
-        """The same faster, for who reads `LogMessage.lines`; an older manager sends a message for each line."""
+        """Stream logs in batches (`LogMessage.lines`), which is faster. An older manager sends one message per line."""
         return self._stub.stream("Control.Logs", replace(request, batches=True))
 
     def exec(self, inputs: AsyncIterator[ExecInputMessage]) -> AsyncGenerator[ExecOutputMessage]:
-        """The first input carries `start`. Ends with an `exit` message. To be closed by whoever leaves it earlier."""
+        """Run a command in a task. The first input carries `start`, and the stream ends with an `exit` message. A
+        caller that leaves early must close it."""
         return self._stub.duplex("Control.Exec", inputs)
 
     def command(self, inputs: AsyncIterator[NodeCommand]) -> AsyncGenerator[NodeReply]:
-        """A request to one node's agent (see NodeCommand). Ends with `result` or `error`. To be closed by whoever
-        leaves it earlier."""
+        """Send a request to one node's agent (see NodeCommand). The stream ends with `result` or `error`. A caller that
+        leaves early must close it."""
         return self._stub.duplex("Control.Command", inputs)
 
 
 QUIET = 1.0
-"""Seconds without an event after which those of the past count as told."""
+"""Seconds without an event after which the replay of past events counts as complete."""
 
 
 REPLAY = 10.0
-"""The same where their end is marked, for a manager that does not know of marks."""
+"""The same limit when the end of the replay is marked, in case the manager is too old to send the mark."""
 
 
 async def ending(
@@ -503,8 +508,8 @@ async def ending(
     past: bool,
     marked: bool = False,
 ) -> AsyncGenerator[EventMessage]:
-    """The events up to a moment (Unix time; 0 is never). With `past` those that were before now come first: until
-    the stream says that they are over if it is `marked`, else until it is quiet."""
+    """Yield events until the time `end` (Unix seconds; 0 for never). With `past`, wait for past events first: until the
+    stream marks their end if it is `marked`, and otherwise until it goes quiet."""
     import asyncio
 
     quiet = 0.0 if not past else REPLAY if marked else QUIET
@@ -523,12 +528,12 @@ async def ending(
 
 
 LONGEST_LINE = 1 << 20
-"""Bytes of a line that are waited for."""
+"""Maximum number of bytes buffered while waiting for the end of a line."""
 
 
 async def whole_lines(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMessage]:
-    """Put together the pieces that a container's monitor cuts lines into: it writes down what a read gave it. A line
-    has the time of its first piece."""
+    """Reassemble lines from the fragments that a container's monitor logs, one per read. A line gets the timestamp of
+    its first fragment."""
     pieces: dict[tuple[str, str], LogMessage] = {}
     async for message in messages:
         if message.warning:

@@ -1,7 +1,6 @@
-"""Time, identifiers and chance: where they come from, and how they are written.
+"""Sources of time, identifiers and randomness, and how they are formatted.
 
-Whatever decides by them takes a `Clock` or an `IdSource`, so that tests and the simulation say what time it is.
-"""
+Code that depends on them takes a `Clock` or an `IdSource`, so that tests and the simulation can control them."""
 
 from __future__ import annotations
 
@@ -11,26 +10,26 @@ from typing import Protocol
 
 _ALPHABET = "0123456789abcdefghijklmnopqrstuvwxyz"
 ID_LENGTH = 25
-"""Identifiers have SwarmKit's form: 25 characters of base 36, over 128 bits of chance."""
+"""Identifiers have SwarmKit's form: 25 base-36 characters that encode 128 random bits."""
 
 
 class Clock(Protocol):
-    """Where the present comes from."""
+    """A source of the current time."""
 
     def now(self) -> float:
-        """Unix time in seconds. May step; use for what is stored or shown."""
+        """Return Unix time in seconds. It may jump; use it for values that are stored or shown."""
         ...
 
     def monotonic(self) -> float:
-        """Seconds since an arbitrary start, never going back; use for deadlines in one process."""
+        """Return seconds since an arbitrary start, never decreasing. Use it for deadlines within one process."""
         ...
 
 
 class IdSource(Protocol):
-    """Where new identifiers come from."""
+    """A source of new identifiers."""
 
     def new_id(self) -> str:
-        """A fresh identifier of `ID_LENGTH` characters of `[0-9a-z]`."""
+        """Return a new identifier of `ID_LENGTH` characters from `[0-9a-z]`."""
         ...
 
 
@@ -45,8 +44,8 @@ class SystemClock:
 
 
 def in_step(period: float) -> float:
-    """Seconds until the next of the moments at which all daemons of a machine see to what they do every `period`
-    seconds, so that an idle machine is woken once for all of them. At least a fifth of the period."""
+    """Return the seconds until the next tick of `period`, aligned across all daemons of a machine so that an idle
+    machine wakes once for all of them. The result is at least a fifth of the period."""
     left = period - time.monotonic() % period
     return left if left > period / 5 else left + period
 
@@ -73,12 +72,12 @@ class SeededIds(RandomIds):
 
 
 def encode_id(number: int) -> str:
-    """`number` (below 2**128) in base 36, padded on the left to `ID_LENGTH` characters."""
+    """Encode `number` (below 2**128) in base 36, left-padded to `ID_LENGTH` characters."""
     return base36(number, ID_LENGTH)
 
 
 def base36(number: int, length: int) -> str:
-    """`number` (not negative) in digits of `[0-9a-z]`, padded with zeros to at least `length`."""
+    """Encode a non-negative `number` with the digits `[0-9a-z]`, zero-padded to at least `length`."""
     digits: list[str] = []
     while number:
         number, digit = divmod(number, 36)
@@ -87,13 +86,13 @@ def base36(number: int, length: int) -> str:
 
 
 def rfc3339(seconds: float) -> str:
-    """Unix seconds as the Engine API writes time: UTC with nanosecond digits; zero time for 0."""
+    """Format Unix seconds as the Engine API does: UTC with nanosecond digits, and Go's zero time for 0."""
     if not seconds:
         return "0001-01-01T00:00:00Z"
     return rfc3339_nanos(round(seconds * 1_000_000) * 1000)
 
 
 def rfc3339_nanos(nanos: int) -> str:
-    """Unix nanoseconds in the same form."""
+    """Format Unix nanoseconds in the same form as `rfc3339`."""
     whole, rest = divmod(nanos, 1_000_000_000)
     return datetime.fromtimestamp(whole, UTC).strftime("%Y-%m-%dT%H:%M:%S") + f".{rest:09d}Z"

@@ -1,4 +1,4 @@
-"""Work beside other work, and the first of several: asyncio's patterns in one place. Nothing is left running."""
+"""Structured concurrency helpers for asyncio. None of them leaves a task running."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ A = TypeVar("A")
 B = TypeVar("B")
 K = TypeVar("K", bound=Hashable)
 AHEAD = 16
-"""Messages of a stream that are held for its reader."""
+"""Number of a stream's messages that are buffered for its reader."""
 
 
 @overload
@@ -38,8 +38,8 @@ def run_concurrently(
 @overload
 def run_concurrently(*works: Awaitable[A]) -> AbstractAsyncContextManager[tuple[asyncio.Future[A], ...]]: ...
 def run_concurrently(*works: Awaitable[Any]) -> Any:
-    """Run `works` while the block runs. However it is left, all have ended then; what did not end by itself was
-    cancelled. Who wants to know how one ended asks its future: a failure is nobody else's."""
+    """Run `works` concurrently with the block. On exit, unfinished ones are cancelled and all are awaited. A failure is
+    not propagated: check the future to see how one ended."""
     return _run_concurrently(works)
 
 
@@ -55,7 +55,7 @@ async def _run_concurrently(
 
 
 async def end(*works: asyncio.Future[Any] | None) -> None:
-    """Cancel what still runs of them; all have ended then, in whatever way."""
+    """Cancel the works that are still running, and wait until all have finished."""
     running = [work for work in works if work is not None]
     for each in running:
         each.cancel()
@@ -63,21 +63,21 @@ async def end(*works: asyncio.Future[Any] | None) -> None:
 
 
 async def run_isolated(work: Awaitable[A]) -> A:
-    """The result of work in a task of its own, for who goes on when it has failed. Before Python 3.13 a task group that
-    ends with an error drops that its task was cancelled at the same moment: whoever waits here is cancelled all the
-    same."""
+    """Run `work` in a separate task and return its result. Use this when the caller continues after `work` fails.
+    Before Python 3.13, a task group that exits with an error loses a simultaneous cancellation; here the caller is
+    still cancelled."""
     async with run_concurrently(work) as (doing,):
         await until_first(doing)
         return doing.result()
 
 
 async def until_first(*futures: asyncio.Future[Any], timeout: float | None = None) -> None:
-    """Return when one of them has ended, in whatever way, or after `timeout` seconds."""
+    """Wait until one of the futures is done, in any way, or for `timeout` seconds."""
     await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
 
 
 async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | None:
-    """The result of `work`, or None when one of the others has ended before."""
+    """Return the result of `work`, or None if one of the others finishes first."""
     async with run_concurrently(work, *others) as futures:
         await until_first(*futures)
         own: asyncio.Future[Any] = futures[0]
@@ -85,7 +85,8 @@ async def first_result(work: Awaitable[A], *others: Awaitable[object]) -> A | No
 
 
 async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
-    """Whether a wait has ended in time; None is for ever. (wait_for of Python 3.11 may swallow a cancellation.)"""
+    """Return whether `wait` finished in time; None waits forever. Python 3.11's wait_for may swallow a cancellation,
+    which this does not."""
     try:
         async with asyncio.timeout(seconds):
             await wait
@@ -95,7 +96,7 @@ async def within(seconds: float | None, wait: Awaitable[object]) -> bool:
 
 
 async def until_terminated(work: Awaitable[None]) -> None:
-    """A process's whole work: until it ends, or SIGTERM cancels it."""
+    """Run a process's main work until it finishes or SIGTERM cancels it."""
     async with run_concurrently(work) as (doing,):
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, doing.cancel)
         await until_first(doing)
@@ -104,7 +105,8 @@ async def until_terminated(work: Awaitable[None]) -> None:
 
 
 class Background:
-    """Work that goes on beside its owner, who waits for none of it, and `end`s what is left when it ends itself."""
+    """A set of background tasks that their owner does not await. The owner calls `end` to cancel the remaining ones
+    when it stops."""
 
     def __init__(self) -> None:
         self._working: set[asyncio.Task[Any]] = set()
@@ -113,7 +115,7 @@ class Background:
         return len(self._working)
 
     def start(self, work: Coroutine[Any, Any, A], name: str | None = None) -> asyncio.Task[A]:
-        """Its task, for those who want to know how it ended. A failure is logged."""
+        """Start `work` and return its task. A failure is logged."""
         task = asyncio.create_task(work, name=name)
         self._working.add(task)
         task.add_done_callback(self._ended)
@@ -128,24 +130,24 @@ class Background:
             log.error("%s failed", task.get_name(), exc_info=error)
 
     async def end(self) -> None:
-        """Cancel what still runs; all has ended then."""
+        """Cancel the tasks that are still running, and wait until all have finished."""
         await end(*self._working)
 
 
 class SingleFlight(Generic[K, A]):
-    """Work that several want at the same time is done once, and all of them have its result. Who is cancelled leaves it
-    running: the others need it."""
+    """Deduplicates concurrent calls: the work for a key runs once, and all callers get its result. A cancelled caller
+    leaves it running for the others."""
 
     def __init__(self) -> None:
         self._flying: dict[K, asyncio.Task[A]] = {}
 
     @property
     def keys(self) -> Collection[K]:
-        """What is being done now."""
+        """Return the keys whose work is in progress."""
         return self._flying.keys()
 
     async def do(self, key: K, work: Callable[[], Coroutine[Any, Any, A]]) -> A:
-        """The result of the work of that key: of the one that runs, or of `work`."""
+        """Return the result of the work in progress for `key`, starting `work` if there is none."""
         task = self._flying.get(key)
         if task is None:
             task = self._flying[key] = asyncio.create_task(work(), name=str(key))
@@ -155,16 +157,16 @@ class SingleFlight(Generic[K, A]):
     def _landed(self, key: K, task: asyncio.Task[A]) -> None:
         del self._flying[key]
         if not task.cancelled():
-            task.exception()  # is told to those who wait, if anybody still does
+            task.exception()  # mark it as retrieved: there may be no waiter left
 
     async def end(self) -> None:
-        """Cancel what still runs; all has ended then."""
+        """Cancel the work that is still running, and wait until all has finished."""
         await end(*self._flying.values())
 
 
 @asynccontextmanager
 async def ending(process: asyncio.subprocess.Process) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """A program that has ended when the block is left: killed, if it has not by itself."""
+    """Make sure that a subprocess has exited when the block ends, killing it if necessary."""
     try:
         yield process
     finally:
@@ -174,26 +176,27 @@ async def ending(process: asyncio.subprocess.Process) -> AsyncGenerator[asyncio.
 
 
 async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
-    """The results of two works at the same time; when one fails, the other is cancelled, and has ended."""
+    """Run two works concurrently and return both results. If one fails, the other is cancelled and awaited."""
     async with run_concurrently(first, second) as futures:
         return await asyncio.gather(*futures)
 
 
 async def unbroken(work: Awaitable[A]) -> A:
-    """The result of what must not be left half done: who is cancelled meanwhile is so when it has ended."""
+    """Run work that must not be left half done. If the caller is cancelled, the cancellation takes effect after the
+    work finishes."""
     doing = asyncio.ensure_future(work)
     try:
         return await asyncio.shield(doing)
     except asyncio.CancelledError:
         await asyncio.wait({doing})
-        await end(doing)  # its failure is nobody's any more
+        await end(doing)  # retrieve and discard its failure
         raise
 
 
 async def until_cut(
     stream: AsyncGenerator[A, None], cutting: set[asyncio.Task[None]], reason: Callable[[], Exception]
 ) -> AsyncGenerator[A, None]:
-    """The stream's messages. Its task is in `cutting` meanwhile: when somebody cancels that, `reason` is raised."""
+    """Yield the stream's messages. Its pump task is in `cutting` meanwhile; cancelling that task raises `reason()`."""
     held: deque[A] = deque()
     news, room = asyncio.Event(), asyncio.Event()
 
@@ -227,8 +230,8 @@ async def until_cut(
 
 
 async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> AsyncGenerator[list[A]]:
-    """Items that are there at the same time, or come within `pause` seconds: at most so many at once. Whoever is slow
-    to take them holds the stream back."""
+    """Batch the items that are available together or arrive within `pause` seconds, at most `most` per batch. A slow
+    consumer applies backpressure to the stream."""
     coming: asyncio.Queue[A] = asyncio.Queue(most)
     over = asyncio.Event()
 
@@ -254,14 +257,14 @@ async def together(items: AsyncIterator[A], most: int, pause: float = 0.0) -> As
 
 
 class Readable(Protocol):
-    """asyncio's StreamReader, and aiohttp's."""
+    """The interface shared by asyncio's and aiohttp's StreamReader."""
 
     async def readexactly(self, n: int) -> bytes: ...
 
 
 async def filled(stream: Readable, size: int) -> AsyncGenerator[bytes]:
-    """A stream in pieces of `size`, but for the last. What is sent on in messages costs by the message, and a pipe or a
-    client gives it in many small pieces."""
+    """Yield a stream in chunks of `size` bytes; the last may be shorter. Forwarding has a cost per message, and pipes
+    and clients deliver many small pieces."""
     try:
         while True:
             yield await stream.readexactly(size)

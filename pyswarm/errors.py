@@ -1,8 +1,7 @@
-"""The error family: one root, a subclass for each thing the caller can do about it.
+"""The exception hierarchy: one root, and a subclass for each way in which the caller can react.
 
-The message says what is wrong, where, and the way out. gRPC codes, HTTP codes and exit codes are mapped
-from the class in one place each (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`).
-"""
+A message names the object, the problem and the fix. gRPC codes, HTTP codes and exit codes are each mapped from the
+class in one place (`pyswarm.transport.rpc`, `engine_api.structs`, `cli.main`)."""
 
 from __future__ import annotations
 
@@ -11,7 +10,7 @@ from typing import NamedTuple
 
 
 class PyswarmError(Exception):
-    """Root of every error that pyswarm raises on purpose. `str(error)` is the text for a person."""
+    """The base class of every error that pyswarm raises deliberately. `str(error)` is the message for the user."""
 
 
 class Invalid(PyswarmError):
@@ -74,18 +73,18 @@ class InUse(Conflict):
 
 
 class Locked(Conflict):
-    """The manager's keys are locked (autolock): it does nothing until it is unlocked."""
+    """The manager's keys are locked (autolock), so it does nothing until it is unlocked."""
 
     def __init__(
         self,
-        text: str = "the cluster is locked; unlock it with `pyswarm unlock` on this manager, with the key that "
-        "`pyswarm unlock-key` shows on one that works",
+        text: str = "the cluster is locked; unlock it with `pyswarm unlock` on this manager, using the key that "
+        "`pyswarm unlock-key` shows on an unlocked manager",
     ) -> None:
         super().__init__(text)
 
 
 class Unavailable(PyswarmError):
-    """A part is not reachable or has no leader right now. The same request may succeed later."""
+    """A component is unreachable or has no leader right now. The same request may succeed later."""
 
 
 class Unreachable(Unavailable):
@@ -101,7 +100,7 @@ class PermissionDenied(PyswarmError):
 
 
 class Removed(PermissionDenied):
-    """The cluster knows the node no more that asks."""
+    """The calling node has been removed from the cluster."""
 
     def __init__(
         self,
@@ -112,11 +111,11 @@ class Removed(PermissionDenied):
 
 
 class Fatal(PyswarmError):
-    """This process cannot go on: corrupt state, missing program, unusable machine."""
+    """This process cannot continue, because of corrupt state, a missing program or an unusable machine."""
 
 
 class MissingProgram(Fatal):
-    """A program that pyswarm drives is not installed. The message names the package to install."""
+    """A program that pyswarm needs is not installed. The message names the package to install."""
 
     def __init__(self, program: str, package: str, why: str = "") -> None:
         self.program = program
@@ -150,7 +149,7 @@ def named(name: str, text: str, kind: str = "") -> PyswarmError:
 
 
 CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE, UNAUTHENTICATED = 1, 4, 14, 16
-"""gRPC's numbers of what it says by itself."""
+"""The status codes that gRPC itself produces."""
 
 
 def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmError:
@@ -158,7 +157,7 @@ def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmEr
     if name:
         return named(name, text, kind)
     if code == DEADLINE_EXCEEDED:
-        return Unavailable("no answer came in time: the other side is overloaded or cut off, try again")
+        return Unavailable("the request timed out: the other side is overloaded or unreachable, try again")
     if code in (UNAVAILABLE, CANCELLED):
         return Unavailable(text)
     return PermissionDenied(text) if code == UNAUTHENTICATED else PyswarmError(text)

@@ -1,8 +1,8 @@
-"""Modules answer to the names that they had in earlier releases, so that programs and installed units go on working.
+"""Keeps modules importable under their names from earlier releases, so that programs and installed systemd units keep
+working.
 
-`pyswarm` puts this in front of Python's own ways of finding modules. An old name gives the very same module as the new
-one does: what is changed in it is changed for both.
-"""
+`pyswarm` installs this finder ahead of Python's own. An old name yields the same module object as the new one, so a
+change to it is visible under both."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ MOVED: Mapping[str, str] = {
     "pyswarm.volumes": "pyswarm.remote.volumes",
     "pyswarm.wire": "pyswarm.transport.wire",
 }
-"""Old name -> new name, of a module or of a package with all that is in it."""
+"""Maps the old name of a module, or of a package with all its modules, to the new name."""
 
 
 MOVED_NAMES: Mapping[tuple[str, str], str] = {
@@ -125,16 +125,16 @@ def moved_names(module: str) -> Callable[[str], Any]:
 
 
 def today(name: str) -> str:
-    """What a module is called now; "" if it has kept its name."""
+    """Return a module's current name, or "" if it has not moved."""
     old = name
     while old and old not in MOVED:
         old = old.rpartition(".")[0]
     return MOVED[old] + name[len(old) :] if old else ""
 
 
-class _Elsewhere:
-    """Loads a module by importing it under its new name. (The classes of `importlib.abc` cost every start ten
-    milliseconds, and serve those alone who leave something out.)"""
+class _AliasLoader:
+    """Loads a module by importing it under its new name. It does not subclass `importlib.abc`, which would add 10 ms to
+    every start and only provides defaults."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -146,14 +146,15 @@ class _Elsewhere:
         return module
 
     def exec_module(self, module: ModuleType) -> None:
-        """It has run already; the import system has only put the old name's spec on it."""
+        """Restore the module's own spec. The module has already run, and the import system has only set the old name's
+        spec on it."""
         module.__spec__ = self._spec
 
     def get_code(self, fullname: str) -> CodeType | None:
-        """For `python -m OLD.NAME`."""
+        """Return the module's code, for `python -m OLD.NAME`."""
         from importlib.util import find_spec
 
-        loader: Any = getattr(find_spec(self._name), "loader", None)  # one of files: it has their code
+        loader: Any = getattr(find_spec(self._name), "loader", None)  # a file loader, which has get_code
         return loader.get_code(self._name)
 
 
@@ -168,7 +169,7 @@ class Finder:
 
         if find_spec(name) is None:
             return None
-        loader: Any = _Elsewhere(name)
+        loader: Any = _AliasLoader(name)
         return ModuleSpec(fullname, loader)
 
 

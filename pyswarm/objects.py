@@ -1,9 +1,8 @@
-"""What the cluster knows: node, service, task, network, volume, secret, config, cluster; the state ladders.
+"""The objects stored in the cluster (node, service, task, network, volume, secret, config, cluster) and their states.
 
-One writer per field: users (through the control API) write `spec`; the orchestrator a task's
-`desired_state`; the allocator addresses and ports; the scheduler `node_id`; the agent `status`.
-Task states only move forward, on both ladders.
-"""
+Each field has one writer: users write `spec` through the control API, the orchestrator writes a task's `desired_state`,
+the allocator addresses and ports, the scheduler `node_id`, and the agent `status`. Both the desired and the observed
+state of a task only move forward."""
 
 from __future__ import annotations
 
@@ -35,7 +34,7 @@ from pyswarm.transport.message import Message, dataclass
 
 
 class TaskState(IntEnum):
-    """SwarmKit's ladder, with its numbers."""
+    """SwarmKit's ordered task states, with its numbers."""
 
     NEW = 0
     PENDING = 64
@@ -62,19 +61,21 @@ class NodeState(IntEnum):
 
 
 def terminal(state: TaskState) -> bool:
-    """Whether a task in this observed state will never run again."""
+    """Return whether a task in this observed state will never run again."""
     return state > TaskState.RUNNING
 
 
 def alive(state: TaskState) -> bool:
-    """The opposite of `terminal`."""
+    """Return the opposite of `terminal`."""
     return state <= TaskState.RUNNING
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Meta(Message):
-    """Bookkeeping of every stored object. `version` is the store revision of its last write and the
-    value that compare-and-set compares; it is 0 until the object was written."""
+    """The metadata of every stored object.
+
+    `version` is the store revision of its last write, which compare-and-set checks. It is 0 until the object is first
+    written."""
 
     version: int = 0
     created_at: float = 0.0
@@ -128,26 +129,26 @@ class Reason(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding(Message):
-    """Something about a machine that is not as it should be."""
+    """A problem that a health check found on a machine."""
 
     check: str
-    """What was looked at: `disk`, `clock`, ..."""
+    """The name of the check: `disk`, `clock`, ..."""
     text: str
-    """What is wrong, for people."""
+    """A description of the problem, for users."""
     remedy: str = ""
-    """The command, or the sentence, that puts it right."""
+    """The command or advice that fixes it."""
     severe: bool = False
-    """Whether no new tasks should come to the machine."""
+    """Whether the machine should get no new tasks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeDescription(Message):
-    """What an agent says about its machine."""
+    """What an agent reports about its machine."""
 
     hostname: str = ""
     platform: Platform = field(default_factory=Platform)
     resources: Resources = field(default_factory=Resources)
-    """The machine's whole CPU, memory and generic resources."""
+    """The machine's total CPU, memory and generic resources."""
     engine_version: str = ""
     engine_labels: StrMap = field(default_factory=dict[str, str])
     plugins: tuple[str, ...] = ()
@@ -155,26 +156,27 @@ class NodeDescription(Message):
     root_ca: str = ""
     """PEM of the CA that the node trusts."""
     store_roots: str = ""
-    """PEM of the CAs that a manager's etcd trusts, while those are not `root_ca`: it learns of them by a restart."""
+    """PEM of the CAs that a manager's etcd trusts, if they differ from `root_ca`. etcd picks up new ones only on
+    restart."""
     certificate_issuer: str = ""
-    """Key id (hexadecimal) of the CA that signed the certificate in use; "" from agents that do not tell."""
+    """Key id (hexadecimal) of the CA that signed the current certificate; "" from agents that do not report it."""
     kernel: str = ""
     os_name: str = ""
     cgroup: str = ""
     """`v1`, `hybrid` or `v2`, and the driver: `v1/cgroupfs`."""
     wireguard_key: str = ""
-    """Public key (base64) of the node's end of encrypted networks; "" without WireGuard."""
+    """The node's WireGuard public key (base64), for encrypted networks; "" without WireGuard."""
     devices: tuple[str, ...] = ()
-    """Names of devices by the Container Device Interface: `nvidia.com/gpu=0`."""
+    """Container Device Interface (CDI) device names: `nvidia.com/gpu=0`."""
     subnets: tuple[str, ...] = ()
-    """That the machine itself has routes to (CIDR): networks of the cluster keep clear of them."""
+    """Subnets (CIDR) that the machine itself has routes to. Cluster networks avoid them."""
     findings: tuple[Finding, ...] = ()
-    """What its agent has found to be wrong with it."""
+    """The problems that the node's agent has found."""
     volumes: tuple[str, ...] = ()
-    """Named volumes that had something in them when its agent connected: those of clusters that did not write down yet
-    where volumes are, and of stacks that were removed."""
+    """Named volumes that held data when the agent connected. This locates the volumes of removed stacks, and of
+    clusters that did not yet record where volumes are."""
     docker_socket: bool = False
-    """Whether a Docker of its own answers at /var/run/docker.sock."""
+    """Whether a Docker daemon on the machine answers at /var/run/docker.sock."""
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
     """Volumes that the machine kept when it left a cluster, each with the node id that the machine had then."""
 
@@ -184,13 +186,14 @@ class NodeStatus(Message):
     state: NodeState = NodeState.UNKNOWN
     message: str = ""
     addr: str = ""
-    """Address seen or advertised, for people."""
+    """The observed or advertised address, for display."""
     since: float = 0.0
     """When `state` was entered."""
     restarting_since: float = 0.0
     """When the agent announced that it is restarting; 0 once it has registered again."""
     answers: bool = False
-    """Of a node that is DOWN: whether its machine still answers, so that its containers may run on without an agent."""
+    """For a node that is DOWN: whether its machine is still reachable, so that its containers may be running without an
+    agent."""
     reason: Reason | None = None
     """Why the node is not ready; `message` is its text."""
 
@@ -210,12 +213,12 @@ class ManagerStatus(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IssuedCertificate(Message):
-    """A certificate that a node was given."""
+    """A certificate that was issued to a node."""
 
     serial: str
-    """Hexadecimal."""
+    """The serial number in hexadecimal."""
     until: float = 0.0
-    """When it ends by itself."""
+    """When it expires."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -231,15 +234,16 @@ class Node(Message):
     data_path_addr: str = ""
     """Address of the VXLAN endpoint, without port."""
     certificate_serial: str = ""
-    """Of the certificate that it is to use; where its own is another, it asks for a new one."""
+    """Serial number of the certificate that the node should use. If it has a different one, it requests a new one."""
     certificates: tuple[IssuedCertificate, ...] = ()
-    """All that have not ended yet, nor were revoked: each would still be good for whoever has its key."""
+    """All of its certificates that have neither expired nor been revoked. Each is still valid for whoever has its
+    key."""
     certificate_wanted: str = ""
-    """Key id of the CA that is to have signed the node's certificate: where its own is another, it renews."""
+    """Key id of the CA that should have signed the node's certificate. If another CA did, the node renews it."""
 
     @property
     def empties(self) -> bool:
-        """Whether its tasks are to go elsewhere: somebody drains it, or its machine is shutting down."""
+        """Return whether its tasks must move elsewhere, because it is being drained or its machine is shutting down."""
         return self.spec.availability == "drain" or self.status.state == NodeState.DISCONNECTED
 
 
@@ -255,7 +259,7 @@ class VirtualIP(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Endpoint(Message):
-    """What the allocator gave a service for its EndpointSpec."""
+    """The ports and virtual IPs that the allocator assigned to a service for its EndpointSpec."""
 
     spec: EndpointSpec = field(default_factory=EndpointSpec)
     """The spec this was allocated for."""
@@ -281,11 +285,11 @@ class UpdateStatus(Message):
     completed_at: float = 0.0
     message: str = ""
     progressed_at: float = 0.0
-    """When it began, or went on after a pause: for the progress deadline."""
+    """When the update started or resumed after a pause. The progress deadline counts from here."""
     next_at: float = 0.0
-    """Not before this time does the next batch start (delay and monitor)."""
+    """The earliest start time of the next batch (delay and monitor)."""
     total: int = 0
-    """Slots that the update found to replace when it started: failures count against them."""
+    """Number of slots to replace when the update started. The failure ratio is relative to it."""
     reason: Reason | None = None
     """What the update is doing, with what holds it up or made it fail as the cause; `message` begins with its text."""
     stop_first: Reason | None = None
@@ -302,12 +306,12 @@ class JobStatus(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AutoscaleStatus(Message):
-    """The recommendations of the stabilisation window: (time, replicas), oldest first."""
+    """The autoscaler's recommendations in the stabilization window: times and replica counts, oldest first."""
 
     at: tuple[float, ...] = ()
     replicas: tuple[int, ...] = ()
     desired: int = 0
-    """Replicas in force instead of the spec's; 0 until the autoscaler has decided."""
+    """The replica count that overrides the spec's; 0 until the autoscaler has decided."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -316,7 +320,7 @@ class Service(Message):
     meta: Meta = field(default_factory=Meta)
     spec: ServiceSpec = field(default_factory=ServiceSpec)
     spec_version: int = 1
-    """Counts the versions of `spec`; a task carries the one it was made from."""
+    """Incremented with each change of `spec`. A task records the version that it was created from."""
     previous_spec: ServiceSpec | None = None
     previous_spec_version: int = 0
     endpoint: Endpoint | None = None
@@ -324,13 +328,13 @@ class Service(Message):
     job_status: JobStatus | None = None
     autoscale_status: AutoscaleStatus | None = None
     pending_delete: bool = False
-    """Removed by a user; its tasks are being shut down, then the record goes."""
+    """Set when a user removes the service. Its tasks are shut down, and then the record is deleted."""
     same_updates: int = 0
-    """Counts the updates that said what the spec says already: who sent one finds a new version, as with docker."""
+    """Counts updates that did not change the spec, so that, as in Docker, they still produce a new version."""
 
     @property
     def replicas(self) -> int:
-        """How many tasks a replicated service is to have: the autoscaler's word where there is one."""
+        """Return a replicated service's desired number of tasks, which the autoscaler decides if it is enabled."""
         scale, status = self.spec.autoscale, self.autoscale_status
         if scale is None:
             return self.spec.mode.replicas
@@ -340,11 +344,11 @@ class Service(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkAttachment(Message):
-    """One task's place on one network, as the allocator gave it."""
+    """A task's attachment to one network, as assigned by the allocator."""
 
     network_id: str
     addresses: tuple[str, ...] = ()
-    """CIDR each: 10.0.1.5/24."""
+    """Addresses in CIDR form: 10.0.1.5/24."""
     aliases: tuple[str, ...] = ()
     mac_address: str = ""
 
@@ -354,14 +358,14 @@ HealthState = Literal["", "starting", "healthy", "unhealthy"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskStatus(Message):
-    """What the agent (or, before assignment, a manager) saw last."""
+    """The task's last observed state, as reported by the agent or, before assignment, by a manager."""
 
     state: TaskState = TaskState.NEW
     timestamp: float = 0.0
     message: str = ""
-    """What is going on, for people: `pulling image`, `waiting for db (healthy)`."""
+    """What the task is doing, for display: `pulling image`, `waiting for db (healthy)`."""
     err: str = ""
-    """Why it failed or does not go on; shown in `ps`."""
+    """Why the task failed or is not progressing; shown in `ps`."""
     container_id: str = ""
     pid: int = 0
     exit_code: int | None = None
@@ -374,9 +378,9 @@ class TaskStatus(Message):
     running_since: float = 0.0
     """When RUNNING was entered; 0 if never."""
     paused: bool = False
-    """Its processes are frozen."""
+    """Whether its processes are paused."""
     image_id: str = ""
-    """Of the image that its container is made from, whatever the image's name means by now."""
+    """Id of the image that its container was created from, even if the image's name now refers to another."""
     reason: Reason | None = None
     """Why the task failed or cannot be placed; `err` is its text."""
     image_volumes: tuple[str, ...] = ()
@@ -385,13 +389,14 @@ class TaskStatus(Message):
 
 @cache
 def _no_spec() -> TaskSpec:
-    """One for all tasks that are told of without theirs: it is larger than the rest of a task."""
+    """Return the empty spec shared by all tasks that are sent without theirs. A spec is larger than the rest of a
+    task."""
     return TaskSpec()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Task(Message):
-    """One shot at running a slot (or a node's copy of a global service). A task never moves."""
+    """One attempt to run a slot, or a node's instance of a global service. A task never moves."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
@@ -411,26 +416,27 @@ class Task(Message):
     assigned_generic: tuple[GenericResource, ...] = ()
     job_iteration: int | None = None
     not_before: float = 0.0
-    """The orchestrator raises `desired_state` from READY to RUNNING no earlier (restart delay)."""
+    """The earliest time at which the orchestrator raises `desired_state` from READY to RUNNING (the restart delay)."""
     restarts: int = 0
-    """How many tasks of this slot and spec version came before because one ended: back-off and
-    max_attempts count it."""
+    """Number of earlier restarts in this slot with this spec version. Backoff and max_attempts use it."""
     window_start: float = 0.0
     """Start of the restart window that `window_restarts` counts in."""
     window_restarts: int = 0
     waiting_for: str = ""
-    """Why the orchestrator holds it back: `waiting for db (healthy)`; "" if it does not."""
+    """Why the orchestrator is holding the task back, such as `waiting for db (healthy)`; "" if it is not."""
     slot_volumes: bool = False
-    """Its named volumes are its slot's own (see `volume_name`)."""
+    """Whether its named volumes are per slot (see `volume_name`)."""
     backoff: int = 0
-    """How many tasks of this slot crashed in a row without having run well: the exponent of the delay."""
+    """Number of consecutive tasks in this slot that crashed without running stably. It is the exponent of the restart
+    delay."""
     layer: str = ""
-    """Whose files it has, should they outlive it: the id of the container made by hand that it is a run of."""
+    """For a run of a standalone container, that container's id, which owns the writable layer that outlives the
+    task."""
     evicted: bool = False
-    """It was told to stop only because its node went down, and may be kept if the node returns."""
+    """Whether it was told to stop only because its node went down. It may be kept if the node returns."""
     rollout: Literal["", "replacing", "filling", "failed", "moving"] = ""
-    """Its part in an update: it takes the place of a task that ran (`replacing`) or an empty one (`filling`), follows
-    one that failed as such (`failed`), or is the new home of a healthy task that is being rebalanced (`moving`)."""
+    """Its role in an update: it replaces a running task (`replacing`), fills an empty slot (`filling`), follows a task
+    that failed in the update (`failed`), or takes over from a healthy task that is being rebalanced (`moving`)."""
     waiting_reason: Reason | None = None
     """The dependencies that the task is held back for; `waiting_for` is its text."""
     failing_since: float = 0.0
@@ -438,12 +444,12 @@ class Task(Message):
 
     @property
     def short_id(self) -> str:
-        """The beginning of its container's id, and that one's host name where it was given none."""
+        """Return the short form of its container's id, which is also the container's default hostname."""
         return (self.layer or self.id)[:12]
 
     @property
     def name(self) -> str:
-        """`service.slot.id`, or `service.node.id` for global ones, as Swarm names containers."""
+        """Return its name as Swarm names containers: `service.slot.id`, or `service.node.id` for a global service."""
         return f"{self.service_name}.{self.slot or self.node_id}.{self.id}"
 
 
@@ -456,7 +462,7 @@ if not TYPE_CHECKING:  # a module-level __getattr__ would hide misspelled import
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AllocatedPool(Message):
-    """One address family of a network."""
+    """The allocated subnet of one address family of a network."""
 
     subnet: str
     gateway: str
@@ -469,7 +475,7 @@ class Network(Message):
     meta: Meta = field(default_factory=Meta)
     spec: NetworkSpec = field(default_factory=NetworkSpec)
     pools: tuple[AllocatedPool, ...] = ()
-    """() until allocated."""
+    """Empty until allocated."""
     vni: int = 0
     """VXLAN network identifier, 4096 and up; 0 until allocated."""
     pending_delete: bool = False
@@ -480,47 +486,47 @@ MovePhase = Literal["copying", "copied", "stopping", "finishing", "finished"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeMove(Message):
-    """A volume's way to another node: see `manager.orchestrator.volume_migration`."""
+    """A volume's move to another node. See `manager.orchestrator.volume_migration`."""
 
     to: str
-    """The node that is to be its home."""
+    """The node that will become its home."""
     group: str
-    """Volumes with the same word move together: tasks have them in common."""
+    """Volumes with the same group move together, because tasks mount them together."""
     phase: MovePhase = "copying"
     since: float = 0.0
     known: str = ""
-    """The last pass that came whole; the next one brings what became different since."""
+    """The last completed copy pass. The next pass transfers only what has changed since."""
     error: str = ""
-    """Why it cannot be done."""
+    """Why the move cannot be done."""
     snapshot: str = ""
-    """The backup that the data come from; "" for the home."""
+    """The backup that the data comes from, or "" if it comes from the home node."""
     series: str = ""
     """The series of that backup, once it has been fetched. The volume continues it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeCopy(Message):
-    """What another node than its home has of a volume, to start from when that is lost."""
+    """A replica of a volume on a node other than its home, to start from if the home node is lost."""
 
     node_id: str
     at: float
-    """The moment that it is of."""
+    """The point in time that the replica reflects."""
     known: str = ""
-    """The pass that brought it; the next one brings what became different since."""
+    """The copy pass that produced it. The next pass transfers only what has changed since."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeBackups(Message):
-    """A volume's backups: what is done, and what is asked for."""
+    """The state of a volume's backups: the last completed one and any pending request."""
 
     at: float = 0.0
-    """The moment that the last one is of."""
+    """The point in time that the last backup reflects."""
     snapshot: str = ""
-    """restic's name of it."""
+    """restic's snapshot id of the last backup."""
     asked: float = 0.0
-    """When somebody asked for one."""
+    """When a user last requested a backup."""
     tried: float = 0.0
-    """When the last one began, however it ended."""
+    """When the last attempt started, whatever its outcome."""
     trouble: str = ""
     """The text of `reason`."""
     reason: Reason | None = None
@@ -548,24 +554,25 @@ class Volume(Message):
     meta: Meta = field(default_factory=Meta)
     spec: VolumeSpec = field(default_factory=VolumeSpec)
     node_id: str = ""
-    """Its home: the node that has the data. "" for one that nobody has written to yet, and for one that each node has
-    for itself. The scheduler writes it down when a first task comes to a node, afterwards people do."""
+    """The volume's home: the node that has its data. "" for a volume that was never written to, or that is separate on
+    each node. The scheduler sets it when the first task is placed; afterwards only users change it."""
     scattered: bool = False
-    """Several nodes have copies of their own that are in use, or are to have them: it has no home."""
+    """Whether several nodes have, or will have, independent copies in use, so that the volume has no home."""
     anywhere: bool = False
-    """A person said that it may begin anew, on any node, whatever copies there are."""
+    """Whether a user has allowed it to start empty on any node, regardless of existing copies."""
     move: VolumeMove | None = None
-    """There while it is on its way to another home. Its data are on `node_id` until that is the other node."""
+    """Set while the volume is moving to another home. Its data stays on `node_id` until that field changes."""
     trouble: str = ""
     """The text of `move_reason`."""
     copies: tuple[VolumeCopy, ...] = ()
     copy_trouble: str = ""
     """The text of `copy_reason`."""
     started_from: float = 0.0
-    """Its home was lost, and it went on from a copy of this moment."""
+    """If its home was lost: the point in time of the replica that it continued from."""
     backups: VolumeBackups = field(default_factory=VolumeBackups)
     stranded: bool = False
-    """Whether `trouble` came while its home was being emptied: it is not tried again until that has taken tasks."""
+    """Whether the move failed while its home was being drained. It is not retried until that node has accepted tasks
+    again."""
     move_reason: Reason | None = None
     """Why its last move or restore failed."""
     copy_reason: Reason | None = None
@@ -575,12 +582,12 @@ class Volume(Message):
 
 
 SLOT_OF_LABEL = "pyswarm.slot-of"
-"""On a slot's own volume: the volume that the service's spec names."""
+"""Label on a per-slot volume, naming the volume in the service's spec."""
 
 
 def volume_name(task: Task, mount: Mount) -> str:
-    """The name of the volume that a mount of the task means: `data.2` for slot 2 of a service that keeps
-    volumes per slot; "" for a mount without a named volume."""
+    """Return the name of the volume that a task's mount refers to: `data.2` for slot 2 of a service with per-slot
+    volumes, and "" for a mount without a named volume."""
     if mount.type not in ("volume", "cluster") or not mount.source:
         return ""
     return f"{mount.source}.{task.slot}" if task.slot_volumes else mount.source
@@ -609,75 +616,81 @@ class JoinTokens(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Revoked(Message):
-    """A certificate that was good, of a node that was demoted or removed."""
+    """A revoked certificate of a node that was demoted or removed."""
 
     serial: str
-    """Hexadecimal."""
+    """The serial number in hexadecimal."""
     until: float = 0.0
-    """When it would have ended by itself; forgotten then."""
+    """When it would have expired. The entry is dropped then."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RootRotation(Message):
-    """The CA that is to take the place of the present one. Until every node has a certificate of it, and trusts
-    it, both are trusted; what it signs carries `cross_signed` along, so that the present one vouches for it."""
+    """The CA that is replacing the current root.
+
+    Both are trusted until every node trusts the new one and has a certificate from it. Certificates that it signs
+    include `cross_signed`, so that the current root vouches for them."""
 
     cert: str
-    """PEM."""
+    """The new root's certificate, in PEM."""
     key: bytes = b""
-    """PEM, sealed; empty when an external CA signs."""
+    """Its key in PEM, encrypted at rest; empty when an external CA signs."""
     cross_signed: str = ""
-    """PEM: its key, certified by the present root."""
+    """A PEM certificate for its key, signed by the current root."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RootCA(Message):
-    """The cluster's certificate authority. The key is sealed before it is stored (secrets at rest)."""
+    """The cluster's certificate authority. Its key is encrypted at rest."""
 
     cert: str = ""
     """PEM, the whole trust bundle."""
     key: bytes = b""
-    """PEM of the signing key; sealed where a sealing key exists; empty with an external CA."""
+    """PEM of the signing key, encrypted if an encryption key exists; empty with an external CA."""
     join_tokens: JoinTokens = field(default_factory=JoinTokens)
     revoked: tuple[Revoked, ...] = ()
     rotation: RootRotation | None = None
-    """There while the root is being replaced."""
+    """Set while the root is being rotated."""
 
 
 PersonRole = Literal["viewer", "operator", "admin"]
-"""viewer: looks. operator: deploys, scales, restarts too. admin: everything, nodes and people included."""
+"""A viewer can read. An operator can also deploy, scale and restart. An admin can do everything, including managing
+nodes and users."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Grant(Message):
-    """A role, and where a person has it."""
+    """A user's role and its scope."""
 
     role: PersonRole = "viewer"
     stack: str = ""
-    """"" is the whole cluster."""
+    """The stack that the role applies to; "" means the whole cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SignedIn(Message):
-    """A session on the managers' page."""
+    """A web UI session."""
 
     digest: bytes = b""
-    """SHA-256 of the token that its browser has."""
+    """SHA-256 of the token that the browser holds."""
     ends: float = 0.0
-    """Unix time."""
+    """When the session expires, in Unix time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class User(Message):
-    """A person with a name of their own. They lie in the cluster's record, which all managers follow, and which
-    managers of a version that knows no people hand on as it is."""
+    """A named user.
+
+    Users are stored in the cluster record, which all managers follow, and which managers of versions without users pass
+    on unchanged."""
 
     id: str
-    """What their certificates and sessions name: with another one all of those are worth nothing."""
+    """The id that the user's certificates and sessions refer to. Changing it revokes all of them."""
     name: str
     grants: tuple[Grant, ...] = ()
     password: bytes = b""
-    """Its digest (see `manager.control.auth.passwords`), sealed; empty when they cannot sign in on the page."""
+    """The password hash (see `manager.control.auth.passwords`), encrypted at rest; empty if the user cannot sign in to
+    the web UI."""
     sessions: tuple[SignedIn, ...] = ()
     created_at: float = 0.0
 
@@ -688,18 +701,18 @@ SCHEMA_VERSION = 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster(Message):
-    """The one record of the cluster as a whole; its id is the cluster id."""
+    """The single record for the whole cluster. Its id is the cluster id."""
 
     id: str
     meta: Meta = field(default_factory=Meta)
     spec: ClusterSpec = field(default_factory=ClusterSpec)
     root_ca: RootCA = field(default_factory=RootCA)
     schema_version: int = 1
-    """See SCHEMA_VERSION. The default stays 1, since state of that schema does not say so."""
+    """See SCHEMA_VERSION. The default must stay 1, because state of that schema does not record its version."""
     unlock_key: bytes = b""
-    """What managers' keys on disk are locked with while the spec says autolock; sealed."""
+    """The key that locks the managers' keys on disk while autolock is enabled; encrypted at rest."""
     users: tuple[User, ...] = ()
-    """By name."""
+    """Sorted by name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -712,7 +725,7 @@ class TaskStatusUpdate(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerStats(Message):
-    """A container's use of the machine at one moment."""
+    """A container's resource usage at one point in time."""
 
     task_id: str
     timestamp: float = 0.0
@@ -729,7 +742,7 @@ class ContainerStats(Message):
     memory_cache: int = 0
     memory_rss: int = 0
     probes: int = 0
-    """Health checks that its agent has made since it took the container over."""
+    """Number of health checks that the agent has run since it took over the container."""
     failed_probes: int = 0
 
 
@@ -738,7 +751,7 @@ class ContainerStats(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Member(Message):
-    """One address on a network as every agent must know it: a task's."""
+    """One task's address on a network, as every agent on that network must know it."""
 
     task_id: str
     service_id: str
@@ -749,15 +762,16 @@ class Member(Message):
     """Without prefix length."""
     mac_address: str
     healthy: bool
-    """RUNNING, healthy and not being shut down: gets connections and is in DNS."""
+    """Whether it is RUNNING, healthy and not shutting down. Only then does it get connections and appear in DNS."""
     names: tuple[str, ...] = ()
-    """Names that resolve to this address alone: the task's and its hostname."""
+    """Names that resolve only to this address: the task's name and its hostname."""
     address6: str = ""
-    """On a network with both families: the IPv6 address, of the same interface."""
+    """On a dual-stack network, the IPv6 address of the same interface."""
     lost: bool = False
-    """Its node is down: connections to it are reset."""
+    """Whether its node is down, in which case connections to it are reset."""
     stack: str = ""
-    """That its names belong to: of a task without a service, its Compose project. Those of a service have their own."""
+    """The stack that its names belong to: for a task without a service, its Compose project. A service's entry has its
+    own."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -770,16 +784,16 @@ class ServiceEntry(Message):
     vip: str = ""
     """Without prefix length; "" for dnsrr."""
     names: tuple[str, ...] = ()
-    """The service's name and aliases; `tasks.` is put in front of each for all members."""
+    """The service's name and aliases. Each also resolves to all members when prefixed with `tasks.`."""
     vip6: str = ""
-    """On a network with both families: the IPv6 one."""
+    """On a dual-stack network, the IPv6 VIP."""
     stack: str = ""
-    """The service's, for which its names come before others'."""
+    """The service's stack, within which its names take precedence over those of other stacks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TunnelEnd(Message):
-    """A node's end of the encrypted networks."""
+    """A node's tunnel endpoint for encrypted networks."""
 
     node_addr: str
     """Its VXLAN endpoint."""
@@ -789,32 +803,34 @@ class TunnelEnd(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkTable(Message):
-    """All that a node must know of one network: pushed to the nodes that have a task on it."""
+    """Everything that a node must know about one network. It is pushed to the nodes that have a task on it."""
 
     network: Network
     members: tuple[Member, ...] = ()
     services: tuple[ServiceEntry, ...] = ()
     node_addrs: tuple[str, ...] = ()
-    """Ingress network only: VXLAN endpoints of all nodes, since any may let in a connection to a task here."""
+    """Ingress network only: the VXLAN endpoints of all nodes, since any node may forward a connection to a task
+    here."""
     tunnel_ends: tuple[TunnelEnd, ...] = ()
-    """Encrypted networks only: of the nodes on it that have WireGuard, by address."""
+    """Encrypted networks only: the tunnel endpoints of its nodes that have WireGuard, sorted by address."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkChange(Message):
-    """What became different in a network's table since the node was last told of it: members by task id,
-    services by id. The network itself is as it was."""
+    """The changes to a network's table since it was last sent to the node.
+
+    Members are identified by task id and services by id. The network itself is unchanged."""
 
     network_id: str
     members: tuple[Member, ...] = ()
-    """New ones, and those that are to be told of differently."""
+    """New and changed members."""
     removed_members: tuple[str, ...] = ()
     services: tuple[ServiceEntry, ...] = ()
     removed_services: tuple[str, ...] = ()
     node_addrs: tuple[str, ...] | None = None
-    """All of them, or None: unchanged."""
+    """The complete list, or None if unchanged."""
     tunnel_ends: tuple[TunnelEnd, ...] | None = None
-    """All of them, or None: unchanged."""
+    """The complete list, or None if unchanged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -837,45 +853,45 @@ class IngressPort(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IngressChange(Message):
-    """All ingress ports of one service from now on; () when it has none any more."""
+    """The new complete list of one service's ingress ports; empty if it no longer has any."""
 
     service_id: str
     ports: tuple[IngressPort, ...] = ()
 
 
 def ingress_order(port: IngressPort) -> tuple[str, int, str]:
-    """Sorts the table of ingress ports."""
+    """Return the sort key for the table of ingress ports."""
     return (port.port.protocol, port.port.published_port, port.service_id)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Assignments(Message):
-    """Everything a node is to hold: the complete set, or a delta (`removed_*` is for deltas only)."""
+    """Everything assigned to a node: the complete set, or a delta (`removed_*` is used only in deltas)."""
 
     complete: bool = True
     sequence: int = 0
-    """Counts messages of one stream; a gap means: reconnect."""
+    """Numbers the messages of one stream. On a gap, the agent must reconnect."""
     tasks: tuple[Task, ...] = ()
     secrets: tuple[Secret, ...] = ()
     configs: tuple[Config, ...] = ()
     networks: tuple[NetworkTable, ...] = ()
     volumes: tuple[Volume, ...] = ()
     ingress: tuple[IngressPort, ...] | None = None
-    """The complete table of ingress ports, or None: no other than `ingress_changes` says."""
+    """The complete table of ingress ports, or None if only `ingress_changes` applies."""
     network_changes: tuple[NetworkChange, ...] = ()
-    """To tables that the node has, none of them in `networks`."""
+    """Changes to tables that the node already has, none of which is in `networks`."""
     ingress_changes: tuple[IngressChange, ...] = ()
-    """To the table of ingress ports that the node has."""
+    """Changes to the node's table of ingress ports."""
     removed_tasks: tuple[str, ...] = ()
     removed_secrets: tuple[str, ...] = ()
     removed_configs: tuple[str, ...] = ()
     removed_networks: tuple[str, ...] = ()
     removed_volumes: tuple[str, ...] = ()
     acknowledge: int = 0
-    """The node is to say that its tables agree with this, by `UpdateStatusRequest.applied` with this number;
-    0: it need not."""
+    """If not 0, the node must confirm that it has applied these tables by sending this number in
+    `UpdateStatusRequest.applied`."""
     released: tuple[str, ...] = ()
-    """Tasks of the node that were told to stop and that no other node sends to any more."""
+    """The node's tasks that were told to stop and to which no other node sends traffic any more."""
 
 
 Object = Cluster | Node | Service | Task | Network | Volume | Secret | Config
@@ -895,12 +911,12 @@ _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
 
 def kind_of(obj: Object) -> Kind:
-    """The kind under which an object is stored."""
+    """Return the kind under which an object is stored."""
     return _KIND_OF[type(obj)]
 
 
 def unique_name(obj: Object) -> str:
-    """The name that no other object of its kind may have; "" for kinds without one (tasks, nodes)."""
+    """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
     if isinstance(obj, (Task, Node, Cluster)):
         return ""
     return obj.spec.name

@@ -1,13 +1,12 @@
-"""What users want: the specs of services, networks, volumes, secrets, configs, nodes and the cluster.
+"""The desired state: the specs of services, networks, volumes, secrets, configs, nodes and the cluster.
 
-Frozen values, the middle one of the three forms (pydantic for what people write, these for the domain,
-protobuf on the wire and in the store). Field names follow the Engine API's, in Python's spelling;
-`proto/pyswarm/v1/objects.proto` mirrors each class field for field and a test holds the two equal.
+Specs are frozen values, the second of three representations (pydantic for what users write, these for the domain, and
+protobuf on the wire and in the store). Field names follow the Engine API's, in Python's spelling.
+`proto/pyswarm/v1/objects.proto` mirrors each class field by field, and a test keeps the two equal.
 
-Units, everywhere: durations and times are float seconds, memory and disk are bytes, CPU is in billionths
-of a core (`nano_cpus`). Mappings are never mutated after construction. `None` means "not said", so that
-defaults are applied in one place, where the value is used.
-"""
+Units, everywhere: durations and times are float seconds, memory and disk are bytes, and CPU is in billionths of a core
+(`nano_cpus`). Mappings are never mutated after construction. `None` means unset, so that each default is applied in one
+place, where the value is used."""
 
 from __future__ import annotations
 
@@ -23,10 +22,10 @@ StrMap = Mapping[str, str]
 
 STACK_LABEL = "com.docker.stack.namespace"
 VERSION_OF_LABEL = "pyswarm.version-of"
-"""On a secret or config that holds new content for a stack: the name that the Compose file gives it."""
-"""The label that ties an object to its stack, Swarm's own, so that its tools keep working."""
+"""Label on a secret or config that holds new content for a stack. Its value is the name in the Compose file."""
+"""STACK_LABEL ties an object to its stack. It is Swarm's own label, so that Swarm's tools keep working."""
 IMAGE_LABEL = "com.docker.stack.image"
-"""The image as the Compose file names it, before its digest was pinned."""
+"""Label with the image as named in the Compose file, before it was pinned to a digest."""
 
 
 def _map() -> dict[str, str]:
@@ -46,8 +45,10 @@ class Driver(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Healthcheck(Message):
-    """How to tell that a container is healthy. Unset fields take the image's value, then Docker's default
-    (interval 30 s, timeout 30 s, retries 3, start_period 0, start_interval 5 s)."""
+    """A container's health check.
+
+    Unset fields take the image's value, then Docker's default (interval 30 s, timeout 30 s, retries 3, start_period 0,
+    start_interval 5 s)."""
 
     test: tuple[str, ...] = ()
     """() inherits the image's; ("NONE",) disables; ("CMD", argv...) or ("CMD-SHELL", command)."""
@@ -59,7 +60,7 @@ class Healthcheck(Message):
 
 
 BIND_READ_ONLY: Mapping[str, str] = {"writable": "top", "readonly": "whole"}
-"""`Mount.bind_read_only` for what people write as `recursive` of a bind."""
+"""Maps the `recursive` setting of a bind mount to `Mount.bind_read_only`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,11 +78,11 @@ class Mount(Message):
     bind_create_host_path: bool = True
     bind_non_recursive: bool = False
     bind_read_only: str = ""
-    """How deep a read-only bind is so: `whole` (or the task fails), `top` (what is mounted below it stays as it is), or
-    "" for the whole where the node can do it."""
+    """How far a read-only bind applies: `whole` (including submounts, or the task fails), `top` (submounts are
+    unchanged), or "" to include submounts if the node supports it."""
     volume_no_copy: bool = False
     volume_subpath: str = ""
-    """The folder (or file) of the volume, or of the image, that is mounted alone."""
+    """The directory or file within the volume or image to mount, instead of all of it."""
     volume_labels: StrMap = field(default_factory=_map)
     volume_driver: Driver | None = None
     tmpfs_size: int = 0
@@ -89,7 +90,7 @@ class Mount(Message):
     tmpfs_mode: int = 0
     """Permission bits; 0 means 1777."""
     tmpfs_options: tuple[str, ...] = ()
-    """What else tmpfs(5) takes, as it is written there: `exec`, `uid=1000`. Later ones win."""
+    """Other tmpfs(5) options, as written there: `exec`, `uid=1000`. Later ones win."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,7 +129,7 @@ class DeviceRequest(Message):
 
     driver: str = ""
     count: int = 0
-    """-1 is all."""
+    """Number of devices; -1 means all."""
     device_ids: tuple[str, ...] = ()
     capabilities: tuple[str, ...] = ()
     options: StrMap = field(default_factory=_map)
@@ -221,16 +222,16 @@ class ContainerSpec(Message):
     pre_stop: tuple[Hook, ...] = ()
     mac_address: str = ""
     network_mode: str = ""
-    """"" (the task's networks), "host", "none"."""
+    """"" (the task's networks), "host" or "none"."""
     volumes_from: tuple[str, ...] = ()
     links: tuple[str, ...] = ()
     attach_first: bool = False
-    """Start the process when a client has attached to its streams (`ExecStart.attach`), so that none of its output
-    is missed; the task fails when nobody does within a minute."""
+    """Start the process only once a client has attached to its streams (`ExecStart.attach`), so that no output is
+    missed. The task fails if no client attaches within a minute."""
     stdin_once: bool | None = None
-    """End the process's input when a client that was attached to it leaves; None does for the one of `attach_first`."""
+    """Close the process's stdin when an attached client leaves. None does so only for the `attach_first` client."""
     console_size: tuple[int, ...] = ()
-    """Rows and columns that its terminal begins with; 24 and 80 unless both are said."""
+    """The terminal's initial rows and columns; 24 and 80 unless both are set."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -245,7 +246,7 @@ class GenericResource(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Resources(Message):
-    """An amount: a limit or a reservation. Zero means none said."""
+    """An amount of resources, used as a limit or a reservation. Zero means unset."""
 
     nano_cpus: int = 0
     memory: int = 0
@@ -264,7 +265,7 @@ class ResourceRequirements(Message):
     swappiness: int | None = None
     cpu_shares: int = 0
     cpu_period: int = 0
-    """Microseconds; 0 is the kernel's."""
+    """In microseconds; 0 uses the kernel's default."""
     cpu_quota: int = 0
     cpu_rt_period: int = 0
     cpu_rt_runtime: int = 0
@@ -277,7 +278,7 @@ class ResourceRequirements(Message):
     blkio_read_iops: tuple[BlkioDevice, ...] = ()
     blkio_write_iops: tuple[BlkioDevice, ...] = ()
     memory_low: int = 0
-    """Compose's mem_reservation where it is a kernel hint; bytes."""
+    """Compose's mem_reservation when used as a kernel hint, in bytes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -286,7 +287,7 @@ class RestartPolicy(Message):
     delay: float | None = None
     """Seconds; None means 5."""
     max_attempts: int = 0
-    """0 is without limit."""
+    """0 means unlimited."""
     window: float | None = None
     """Seconds over which attempts count; None and 0 are unbounded."""
     max_delay: float | None = None
@@ -313,7 +314,7 @@ class Placement(Message):
     """`node.labels.disk==ssd`, `node.role!=manager`, ..."""
     preferences: tuple[SpreadPreference, ...] = ()
     max_replicas: int = 0
-    """Most tasks of the service on one node; 0 is without limit."""
+    """Maximum number of the service's tasks on one node; 0 means unlimited."""
     platforms: tuple[Platform, ...] = ()
     strategy: str = ""
     """"" or "spread", or "binpack"."""
@@ -321,25 +322,25 @@ class Placement(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkAttachmentSpec(Message):
-    """A wish to be on a network."""
+    """A request to attach to a network."""
 
     target: str
     """Id or name of the network; the control API stores the id."""
     aliases: tuple[str, ...] = ()
     addresses: tuple[str, ...] = ()
-    """Fixed addresses asked for, or empty."""
+    """The fixed addresses requested, if any."""
     driver_opts: StrMap = field(default_factory=_map)
     mac_address: str = ""
     priority: int = 0
     gw_priority: int = 0
     interface_name: str = ""
     link_local: tuple[str, ...] = ()
-    """More addresses, that only containers on the same link reach."""
+    """Additional addresses, reachable only from containers on the same link."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskSpec(Message):
-    """What one task is made of; a change of it replaces tasks."""
+    """The template of a task. Changing it replaces the tasks."""
 
     container: ContainerSpec = field(default_factory=ContainerSpec)
     resources: ResourceRequirements = field(default_factory=ResourceRequirements)
@@ -355,18 +356,18 @@ class TaskSpec(Message):
 
 
 OWN_NETWORKS = ("host", "none")
-"""Networks that every node has by itself. People attach services to them as to any other network."""
+"""Networks that every node has built in. Users attach services to them like any other network."""
 
 
 def attachments(task: TaskSpec) -> tuple[NetworkAttachmentSpec, ...]:
-    """The networks of a task as people name them: its node's own one, if it is on that, and the cluster's."""
+    """Return a task's networks as users name them: `host` or `none` if it uses one, then the cluster networks."""
     mode = task.container.network_mode
     own = (NetworkAttachmentSpec(target=mode),) if mode in OWN_NETWORKS else ()
     return (*own, *task.networks)
 
 
 def attached(task: TaskSpec, wishes: Sequence[NetworkAttachmentSpec]) -> TaskSpec:
-    """The task on these networks: `attachments` undone."""
+    """Return the task attached to these networks. This is the inverse of `attachments`."""
     own = next((wish.target for wish in wishes if wish.target in OWN_NETWORKS), "")
     container = task.container
     if own or container.network_mode in OWN_NETWORKS:
@@ -428,7 +429,7 @@ class EndpointSpec(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dependency(Message):
-    """Compose's depends_on, decided by the managers."""
+    """An entry of Compose's depends_on, which the managers enforce."""
 
     service: str
     """Name of the service (in a stack: its full name, `stack_service`)."""
@@ -442,7 +443,7 @@ class Dependency(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CronSchedule(Message):
-    """`x-pyswarm.schedule`: a job that runs by the clock, with the rules of Kubernetes' CronJob."""
+    """`x-pyswarm.schedule`: a job that runs on a cron schedule, with the rules of Kubernetes' CronJob."""
 
     schedule: str
     """Five fields, or @hourly and the like."""
@@ -451,7 +452,7 @@ class CronSchedule(Message):
     concurrency: Literal["allow", "forbid", "replace"] = "forbid"
     history: int = 3
     starting_deadline: float | None = None
-    """Seconds after its time that a missed run may still start; None is without limit."""
+    """Seconds after its scheduled time within which a missed run may still start; None means unlimited."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -466,9 +467,9 @@ class Autoscale(Message):
     metric: str = ""
     """One of AUTOSCALE_METRICS; "" for none."""
     target: float | None = None
-    """What a task's `metric` should be."""
+    """The target value of `metric` per task."""
     cooldown: float = 300.0
-    """Seconds over which a scale-down waits for the highest recommendation."""
+    """A scale-down uses the highest recommendation of this many past seconds."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -487,24 +488,24 @@ class ServiceSpec(Message):
     cron: CronSchedule | None = None
     autoscale: Autoscale | None = None
     volumes_per_slot: bool = False
-    """Named volumes are made once for each slot, and a slot starts only where its own are."""
+    """Whether each slot gets its own named volumes. A slot then starts only on the node that has them."""
     volumes_move_after: float | None = None
-    """Seconds for which a slot waits for the node with its volumes; then it starts elsewhere, with empty ones.
-    None: it waits for ever."""
+    """Seconds that a slot waits for the node with its volumes before it starts elsewhere with empty ones. None waits
+    forever."""
     rebalance: str = ""
-    """"" the cluster's default, "off" or "gentle"."""
+    """"off", "gentle", or "" for the cluster's default."""
     stopped: bool = False
-    """A replicated service's tasks are told to stop and get no successors; its slots and their last tasks stay, to
-    be looked at and to be begun anew (`compose stop` and `start`)."""
+    """Whether a replicated service is stopped (`compose stop`). Its tasks stop and are not replaced; the slots and
+    their last tasks remain, for inspection and for `compose start`."""
     asked: str = ""
-    """JSON: what the client that made a container by hand asked for beyond what the other fields say."""
+    """JSON with the parts of a Docker client's request that the other fields do not capture."""
     standalone: Literal["", "keep", "remove"] = ""
-    """A container that was made by hand (`docker run`), which the service is a record of: it may be renamed, and is not
-    among the services that docker's clients see. `remove`: it goes when its task has ended."""
+    """Marks the service as the record of a standalone container (`docker run`). It can be renamed, and Docker's clients
+    do not see it as a service. With `remove`, it is deleted when its task exits."""
 
 
 def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:
-    """The spec with other values in fields of its container."""
+    """Return the spec with these fields of its container changed."""
     return replace(spec, task=replace(spec.task, container=replace(spec.task.container, **changes)))
 
 
@@ -514,7 +515,7 @@ def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IpamPool(Message):
     subnet: str = ""
-    """CIDR; "" asks for one of the cluster's address pools."""
+    """In CIDR form; "" requests a subnet from the cluster's address pools."""
     ip_range: str = ""
     gateway: str = ""
     aux_addresses: StrMap = field(default_factory=_map)
@@ -537,16 +538,17 @@ class NetworkSpec(Message):
 
     @property
     def encrypted(self) -> bool:
-        """Whether traffic between nodes is to be encrypted: Docker's option, there and not `false`."""
+        """Return whether traffic between nodes is encrypted, that is, whether Docker's `encrypted` option is set and
+        not false."""
         return self.driver.options.get("encrypted", "false").lower() not in ("false", "0")
 
 
 INGRESS = NetworkSpec(name="ingress", ingress=True)
-"""The routing mesh's network, as a cluster begins with it."""
+"""The routing mesh's network, as created with a new cluster."""
 
 NO_SIZE = (
-    "the local driver cannot hold a volume to a `size`: give it a file system of its own (`type` and `device`), or one "
-    "in memory (`type: tmpfs`, `device: tmpfs`, `o: size=100m`)"
+    "the local driver cannot limit a volume's `size`: give it its own file system (`type` and `device`), "
+    "or one in memory (`type: tmpfs`, `device: tmpfs`, `o: size=100m`)"
 )
 
 
@@ -555,38 +557,41 @@ COPY_EVERY = 300.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupSpec(Message):
-    """Where restic keeps a volume's backups, and how many."""
+    """Where restic stores a volume's backups, and how many it keeps."""
 
     to: str
-    """A directory of the node, `sftp:user@host:/path`, `s3:https://host/bucket`."""
+    """A directory on the node, `sftp:user@host:/path` or `s3:https://host/bucket`."""
     secret: str
-    """Name of the secret with lines NAME=value for restic: RESTIC_PASSWORD, AWS_ACCESS_KEY_ID."""
+    """Name of a secret with NAME=value lines for restic, such as RESTIC_PASSWORD and AWS_ACCESS_KEY_ID."""
     every: float = 0.0
-    """Seconds; 0: when somebody asks for one."""
+    """Seconds between backups; 0 means only on request."""
     keep: StrMap = field(default_factory=_map)
-    """restic's --keep-...: `daily: 7` keeps the last of each of seven days. Without any, all are kept."""
+    """restic's --keep-* options: `daily: 7` keeps the last backup of each of seven days. If empty, all backups are
+    kept."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeSpec(Message):
-    """A named volume: one thing, which is on one node, unless each node is to have its own."""
+    """A named volume. It lives on one node, unless each node is to have its own."""
 
     name: str = ""
     labels: StrMap = field(default_factory=_map)
     driver: Driver = field(default_factory=lambda: Driver(name="local"))
     per_node: bool | None = None
-    """Whether each node that runs a task with it has its own. None: as the rules of `manager.scheduler.volume_affinity`
-    say."""
+    """Whether each node that runs a task with this volume has its own. None follows the rules of
+    `manager.scheduler.volume_affinity`."""
     copies: int = 0
-    """Nodes that are to have its data: its home, and for more than 1 others with a recent copy."""
+    """Number of nodes that should have its data: its home and, above 1, others with a recent replica."""
     every: float = 0.0
-    """Seconds from one copy to the next; 0: COPY_EVERY."""
+    """Seconds between replications; 0 means COPY_EVERY."""
     before: tuple[str, ...] = ()
-    """Command that brings the data in order before each copy and backup, in a container that has the volume."""
+    """Command that makes the data consistent before each replication and backup. It runs in a container that mounts the
+    volume."""
     after: tuple[str, ...] = ()
-    """Command that runs there afterwards."""
+    """Command that runs in the same container afterwards."""
     failover: float | None = None
-    """Seconds for which its home is away until its services start from the newest copy. None: when somebody says so."""
+    """Seconds that its home node must be unreachable before its services start from the newest replica. None means
+    manual failover only."""
     backup: BackupSpec | None = None
 
 
@@ -619,41 +624,41 @@ class NodeSpec(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExternalCA(Message):
-    """A CA outside of the cluster that signs its certificates."""
+    """An external CA that signs the cluster's certificates."""
 
     url: str
     """Where requests are posted: https://host:port/api/v1/cfssl/sign"""
     protocol: str = "cfssl"
     ca_cert: str = ""
-    """PEM of the root that it signs with; "" is the cluster's present one."""
+    """PEM of the root that it signs with; "" means the cluster's current root."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RaftSettings(Message):
-    """How managers keep the log of Raft. Each follows them when its etcd starts anew."""
+    """Settings for the managers' Raft log. Each manager applies them when its etcd restarts."""
 
     snapshot_interval: int = 10_000
     """Entries between two snapshots."""
     keep_old_snapshots: int = 0
-    """Snapshots kept besides the newest; 0 leaves it to etcd."""
+    """Snapshots kept in addition to the newest; 0 uses etcd's default."""
     slow_follower_entries: int = 5_000
-    """Entries kept after a snapshot for managers that are behind. etcd knows it from 3.5.14 on."""
+    """Entries kept after a snapshot for managers that lag behind. Requires etcd 3.5.14 or later."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterSpec(Message):
-    """What the whole cluster is told; defaults are Swarm's except where an issue measured better."""
+    """Cluster-wide settings. The defaults are Swarm's, except where measurements showed a better value."""
 
     name: str = "default"
     labels: StrMap = field(default_factory=_map)
     task_history_limit: int = 5
-    """Ended tasks kept per slot; negative keeps all."""
+    """Number of stopped tasks kept per slot; a negative value keeps all."""
     heartbeat_period: float = 1.0
     """Seconds between an agent's heartbeats."""
     heartbeat_grace: float = 3.0
     """Heartbeat periods missed before a node is DOWN."""
     node_cert_expiry: float = 7_776_000.0
-    """Seconds; 90 days."""
+    """In seconds; the default is 90 days."""
     default_log_driver: Driver | None = None
     autolock: bool = False
     rebalance: Literal["off", "gentle"] = "off"
@@ -662,35 +667,35 @@ class ClusterSpec(Message):
     """Prefix length of subnets taken from the pools."""
     data_path_port: int = 4789
     ingress_node_selector: tuple[str, ...] = ()
-    """Placement constraints of the nodes that answer on ingress ports; () is all."""
+    """Placement constraints that select the nodes which serve ingress ports; () selects all."""
     external_cas: tuple[ExternalCA, ...] = ()
-    """Asked in this order to sign for their root, when the cluster has not got that root's key."""
+    """External CAs, asked in this order to sign when the cluster does not have the root's key."""
     ui_addr: str = ""
-    """host:port at which every manager that has this address serves the page to people who sign in; "" for nowhere."""
+    """host:port at which every manager with this address serves the web UI; "" disables it."""
     ui_cert: str = ""
-    """PEM chain that the page is served with; "" is the node's own certificate."""
+    """The web UI's certificate chain in PEM; "" uses the node's own certificate."""
     ui_key: bytes = b""
-    """PEM of its key, sealed; empty in every answer of the API."""
+    """PEM of its key, encrypted at rest. Empty in every API response."""
     left: bool = False
-    """Docker's clients have left the swarm, and may start a new one: see `NodeConfig.docker_swarm`."""
+    """Whether a Docker client has left the swarm and may start a new one. See `NodeConfig.docker_swarm`."""
     raft: RaftSettings = field(default_factory=RaftSettings)
     ca_force_rotate: int = 0
-    """The number with which a client of Docker's asked last for a new root CA: another one asks again."""
+    """The last ForceRotate number that a Docker client sent. A different number requests another root CA rotation."""
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:
-    """The settings of an update or rollback, with Swarm's defaults when none were said."""
+    """Return the settings of an update or rollback, or Swarm's defaults if there are none."""
     return config if config is not None else UpdateConfig()
 
 
 DOCKER_DELAY = 0.1
-"""Docker's first wait before it restarts a container; it doubles up to DOCKER_MAX_DELAY."""
+"""Docker's initial delay before restarting a container. It doubles up to DOCKER_MAX_DELAY."""
 DOCKER_MAX_DELAY = 60.0
 
 
 def docker_restart(policy: str, attempts: int = 0) -> RestartPolicy | None:
-    """`docker run --restart` and Compose's `restart` as ours: no, always, unless-stopped or on-failure; None for any
-    other word."""
+    """Convert `docker run --restart` or Compose's `restart` (no, always, unless-stopped or on-failure) to a policy.
+    Returns None for any other value."""
     if policy in ("", "no"):
         return RestartPolicy(condition="none")
     if policy not in ("always", "unless-stopped", "on-failure"):

@@ -1,9 +1,9 @@
-"""The gRPC contract: every message that is not an object, and the table of methods with who may call them.
+"""The gRPC contract: every message that is not a stored object, and the table of methods with the roles that may call
+them.
 
-`proto/pyswarm/v1/api.proto` mirrors this package (`proto/generate.py` keeps numbers stable and a test holds
-both equal); servers and clients are built from `METHODS` by `pyswarm.transport.rpc`, so a method without a row in the
-table of roles cannot exist.
-"""
+`proto/pyswarm/v1/api.proto` mirrors this package; `proto/generate.py` keeps field numbers stable, and a test keeps the
+two equal. `pyswarm.transport.rpc` builds servers and clients from `METHODS`, so no method can exist without an entry in
+the table of roles."""
 
 from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *

@@ -31,7 +31,7 @@ from pyswarm.transport.message import Message, dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Empty(Message):
-    """Nothing to say."""
+    """An empty request or response."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +63,7 @@ class ObjectBox(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Filter(Message):
-    """One `--filter key=value`; several of one key are alternatives, different keys all apply."""
+    """One `--filter key=value`. Values of one key are alternatives; different keys must all match."""
 
     key: str
     value: str = ""
@@ -73,18 +73,18 @@ class Filter(Message):
 class ListRequest(Message):
     kind: str
     filters: tuple[Filter, ...] = ()
-    """id, name, label, and what docker has for the noun: mode, role, node, service, desired-state, driver,
+    """The keys are id, name, label, and Docker's for the kind: mode, role, node, service, desired-state, driver,
     dangling, scope, type, membership, ..."""
     after: str | None = None
-    """`ListResponse.next` of the page before, "" for the first one. None: everything at once, which fails where it is
-    more than a message holds."""
+    """`ListResponse.next` of the previous page, or "" for the first page. None requests everything at once, which fails
+    if it exceeds the message size limit."""
     counted: bool = False
-    """Services: with `ListResponse.counts`."""
+    """For services: also return `ListResponse.counts`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskCounts(Message):
-    """A service's tasks, as `pyswarm.status.replica_counts` counts them."""
+    """A service's task counts, as computed by `pyswarm.status.replica_counts`."""
 
     running: int = 0
     desired: int = 0
@@ -106,26 +106,26 @@ class ListResponse(Message):
     next: str = ""
     """Where the next page begins; "" at the end."""
     counts: tuple[TaskCounts, ...] = ()
-    """Of each of `services`, where that was asked for. A manager of 0.1 sends none."""
+    """The counts for each of `services`, if requested. A 0.1 manager sends none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GetRequest(Message):
     kind: str
     ref: str
-    """Id, name, or a unique beginning of an id, tried in that order as docker does; `self` for the node
-    that the manager runs on. NotFound and Conflict (several match) say so."""
+    """An id, a name or a unique id prefix, tried in that order as in Docker; `self` is the manager's own node. No match
+    raises NotFound, and several raise Conflict."""
     last_run: bool = False
-    """A container made by hand: with the task that was made last, if it has any. Older managers leave that out."""
+    """For a standalone container: also return its latest task, if any. Older managers omit it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CreateRequest(Message):
     spec: SpecBox
     idempotency_key: str = ""
-    """Chosen by the client: repeating a create with the same key answers with the first one's object."""
+    """Chosen by the client. Repeating a create with the same key returns the object from the first call."""
     resolve_image: str = "always"
-    """Services: always, changed, never: pin the image to its digest."""
+    """For services: when to pin the image to its digest (always, changed or never)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,24 +133,24 @@ class UpdateRequest(Message):
     kind: str
     id: str
     version: int = 0
-    """`meta.version` that was read: Conflict when it is not the current one. 0 takes any."""
+    """The `meta.version` that the client read; any other current version raises Conflict. 0 matches any version."""
     spec: SpecBox = field(default_factory=SpecBox)
     rollback: bool = False
-    """Services: go back to the previous spec; `spec` is not looked at."""
+    """For services: roll back to the previous spec. `spec` is ignored."""
     node: str | None = None
-    """Volumes: the node (name or id) that has the data from now on, "" for none; `spec` is not looked at."""
+    """For volumes: the node (name or id) that holds the data from now on, or "" for none. `spec` is ignored."""
     move: bool = False
-    """Volumes: take the data along to `node`."""
+    """For volumes: also move the data to `node`."""
     back_up: bool = False
-    """Volumes: make a backup now, as the spec says."""
+    """For volumes: make a backup now, as configured in the spec."""
     snapshot: str = ""
-    """Volumes: on `node`, "" for their home, go on from this backup, or the `latest`."""
+    """For volumes: restore this backup (or `latest`) on `node`, or on the home node if that is ""."""
     force: bool = False
     """Services: replace tasks even if nothing changed."""
     resolve_image: str = "always"
     """As in CreateRequest."""
     previous_login: bool = False
-    """Services: a spec without a login for its registry gets the previous spec's, not the present one's."""
+    """For services: a spec without registry credentials gets those of the previous spec instead of the current one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -162,7 +162,7 @@ class RemoveRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RotateRequest(Message):
-    """New join tokens."""
+    """Selects the join tokens to rotate."""
 
     worker_token: bool = False
     manager_token: bool = False
@@ -170,19 +170,20 @@ class RotateRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RotateCARequest(Message):
-    """Replace the root CA: by one that is made, or that comes along (PEM, both; or the certificate alone when
-    `external_cas` signs for it)."""
+    """Rotates the root CA to a generated one, or to the one supplied in PEM.
+
+    Supply both the certificate and the key, or only the certificate if `external_cas` signs for it."""
 
     cert: str = ""
     key: str = ""
     cert_expiry: float = 0.0
-    """Seconds that node certificates are valid from now on; 0 leaves that as it is."""
+    """Validity of new node certificates in seconds; 0 leaves it unchanged."""
     external_cas: tuple[ExternalCA, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnlockKeyRequest(Message):
-    """The key that unlocks managers, a new one with `rotate`."""
+    """Requests the managers' unlock key, or a new one with `rotate`."""
 
     rotate: bool = False
 
@@ -214,9 +215,9 @@ class DeployRequest(Message):
     prune: bool = False
     """Remove the stack's services, networks, secrets and configs that are not named here."""
     dry_run: bool = False
-    """Validate and say what would change, change nothing."""
+    """Validate the request and report what would change, without changing anything."""
     resolve_image: str = "always"
-    """always, changed, never: pin images to digests."""
+    """When to pin images to their digests: always, changed or never."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -242,17 +243,17 @@ class RemoveStackRequest(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EventsRequest(Message):
     filters: tuple[Filter, ...] = ()
-    """type (service, node, ...), and as for lists."""
+    """The key `type` (service, node, ...), and the filters of lists."""
     after: int = 0
-    """Events after this revision that are still kept; 0: from now on."""
+    """Also send the retained events after this revision; 0 sends only new events."""
     snapshot: bool = False
     """First an `exists` event for every matching object, then one of type `synced`."""
     brief: bool = False
-    """For who looks at thousands: tasks without the `spec` and the labels that their service has now, configs without
-    their content, and what exists by the thousand (`EventMessage.found`). Managers of earlier releases send all, one
-    by one."""
+    """A compact form for clients that watch thousands of objects. Tasks omit the `spec` and labels that equal their
+    service's, configs omit their data, and existing objects come in batches (`EventMessage.found`). Older managers
+    ignore this."""
     marked: bool = False
-    """An event `replayed` follows those of the past. Managers of earlier releases send none."""
+    """Send a `replayed` event after the past events. Older managers do not send it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -264,17 +265,17 @@ class EventMessage(Message):
     id: str = ""
     name: str = ""
     object: ObjectBox = field(default_factory=ObjectBox)
-    """New value; the last one for a removal. Payloads of secrets are blank."""
+    """The new value or, for a removal, the last value. The data of secrets is blank."""
     by: str = ""
-    """Who asked for it: a user's name, `root` or another account of a manager's machine, or the name of a context; ""
-    for what the managers do by themselves."""
+    """Who made the change: a user's name, an account on a manager's machine such as `root`, or a context's name. "" for
+    changes that the managers make themselves."""
     found: ListResponse | None = None
-    """For `EventsRequest.brief`: many objects that exist, instead of `object`."""
+    """With `EventsRequest.brief`: a batch of existing objects, instead of `object`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InfoResponse(Message):
-    """The manager that answers, and counts of what it manages."""
+    """Describes the responding manager, with counts of the cluster's objects."""
 
     cluster: Cluster | None = None
     node_id: str = ""
@@ -287,10 +288,10 @@ class InfoResponse(Message):
     services: int = 0
     tasks_running: int = 0
     tasks_paused: int = 0
-    """Of those that run."""
+    """Number of running tasks that are paused."""
     tasks: int = 0
     manager_addresses: tuple[str, ...] = ()
     state_dir: str = ""
     run_dir: str = ""
     user: User | None = None
-    """Who asks; None is an administrator without a record of their own."""
+    """The calling user; None for an administrator without a user record."""

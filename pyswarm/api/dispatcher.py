@@ -1,4 +1,4 @@
-"""Messages of the Dispatcher service, between an agent and the leading manager."""
+"""Messages of the Dispatcher service, between an agent and the leader."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ from pyswarm.transport.message import Message, dataclass
 class SessionRequest(Message):
     description: NodeDescription
     session_id: str = ""
-    """The former session, when reconnecting."""
+    """The previous session, when reconnecting."""
     data_path_addr: str = ""
     addr: str = ""
     """Advertised address of the node."""
     join_addr: str = ""
-    """host:port at which machines join, and of the API, if this node is a manager."""
+    """If this node is a manager, the host:port at which machines join; `api_addr` is that of its API."""
     api_addr: str = ""
     going_down: bool = False
-    """The node's machine is shutting down: its tasks are to go elsewhere."""
+    """Whether the node's machine is shutting down, so that its tasks must move elsewhere."""
     running_tasks: tuple[str, ...] = ()
     """Ids of the tasks whose containers are running and have not been told to stop."""
 
@@ -62,7 +62,7 @@ class HeartbeatRequest(Message):
 class HeartbeatResponse(Message):
     period: float = 1.0
     now: float = 0.0
-    """The manager's time; 0 from older ones."""
+    """The manager's current time; 0 from older managers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,7 +76,7 @@ class UpdateStatusRequest(Message):
     updates: tuple[TaskStatusUpdate, ...] = ()
     stats: tuple[ContainerStats, ...] = ()
     applied: int = 0
-    """The last `Assignments.acknowledge` that the node's tables agree with."""
+    """The last `Assignments.acknowledge` number whose tables the node has applied."""
     description: NodeDescription | None = None
     """The node's description, if it has changed during the session."""
 
@@ -88,7 +88,7 @@ class ListenRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demand(Message):
-    """A manager wants something streamed from this node: the agent opens `Answer` with the id."""
+    """A manager's request for a stream from this node. The agent responds by opening `Answer` with the id."""
 
     id: str
     logs: LogsRequest | None = None
@@ -98,7 +98,7 @@ class Demand(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerMessage(Message):
-    """The agent's side of a demand. The first message carries the id alone."""
+    """The agent's side of a requested stream. The first message carries only the id."""
 
     demand_id: str = ""
     log: LogMessage | None = None
@@ -108,7 +108,7 @@ class AnswerMessage(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerInput(Message):
-    """The manager's side: input for an exec or a command."""
+    """The manager's side of a requested stream: input for an exec or a command."""
 
     exec: ExecInputMessage | None = None
     command: NodeCommand | None = None
@@ -116,16 +116,16 @@ class AnswerInput(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FetchImageRequest(Message):
-    """The node needs an image that it has not, for a task that is assigned to it."""
+    """Requests an image that the node lacks and needs for one of its tasks."""
 
     session_id: str
     reference: str
-    """As in the task, with the digest."""
+    """The image reference as in the task, with its digest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImagePiece(Message):
-    """The next bytes of one file of the image's copy (see `node_agent.images.transfer`)."""
+    """The next chunk of one file in an image transfer (see `node_agent.images.transfer`)."""
 
     file: str
     data: bytes = b""
@@ -133,6 +133,6 @@ class ImagePiece(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SocketPiece(Message):
-    """The next bytes of a connection to Docker's socket, in either direction."""
+    """The next chunk of a connection to the Docker socket, in either direction."""
 
     data: bytes = b""

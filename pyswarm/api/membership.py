@@ -1,4 +1,4 @@
-"""Messages by which a machine becomes a node or a manager: of the CA, of Raft, and of a manager's keys."""
+"""Messages for joining as a node or a manager: those of the CA, of Raft, and of a manager's keys."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class IssueRequest(Message):
     availability: str = "active"
     addr: str = ""
     etcd_version: str = ""
-    """Of the etcd that is installed, if one is: it decides whether the node can be a manager here."""
+    """Version of the installed etcd, if any. It determines whether the node can be a manager in this cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,11 +39,11 @@ class RenewRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoinRaftRequest(Message):
-    """A manager, named by its certificate, asks for its place among the members."""
+    """A request from a manager, identified by its certificate, to join the Raft members."""
 
     peer_url: str
     member_id: str = ""
-    """The member whose data it has, in hexadecimal; "" when it has none."""
+    """The id (hexadecimal) of the member whose data it has, or "" if it has none."""
     join_addr: str = ""
     """host:port at which machines join through it."""
     api_addr: str = ""
@@ -61,20 +61,20 @@ class RaftMember(Message):
 class JoinRaftResponse(Message):
     member_id: str
     members: tuple[RaftMember, ...] = ()
-    """All members, the new one too: etcd's initial cluster."""
+    """All members, including the new one: etcd's initial cluster."""
     seal_keys: tuple[bytes, ...] = ()
-    """What secrets at rest are sealed with: for managers alone."""
+    """The keys that encrypt secrets at rest. Only managers receive them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnlockRequest(Message):
-    """To a manager that is locked: the key that opens what lies on its disk."""
+    """Sends a locked manager the key that decrypts its keys on disk."""
 
     key: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SealKeysResponse(Message):
-    """What secrets at rest are sealed with, for a backup. Root alone can ask, on the manager's own machine."""
+    """The keys that encrypt secrets at rest, for a backup. Only root on the manager's machine can request them."""
 
     keys: tuple[bytes, ...] = ()

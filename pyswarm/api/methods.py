@@ -1,4 +1,4 @@
-"""The gRPC methods, with who may call them."""
+"""The gRPC methods, with the roles that may call them."""
 
 from __future__ import annotations
 
@@ -77,9 +77,9 @@ from pyswarm.objects import (
 )
 
 Role = Literal["anyone", "worker", "manager", "admin", "user"]
-"""anyone: no certificate needed (the join listener). worker: any node of the cluster, for itself alone.
-manager: a manager node. admin: the local socket's group, or a client certificate of a context. user: a person whom the
-cluster's record knows: `manager.control.auth.rbac` says what they may."""
+"""anyone: no certificate is needed (the join listener). worker: any node of the cluster, acting only for itself.
+manager: a manager node. admin: a member of the local socket's group, or a context's client certificate. user: a user in
+the cluster record, whose permissions `manager.control.auth.rbac` defines."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -1,8 +1,8 @@
-"""What a node's agent can be asked: a class for each command, with its arguments, and what the answer is.
+"""The commands that a node's agent accepts: one class per command, with its arguments and result type.
 
-`pyswarm.remote.node_client.ask` sends one. It travels as a `NodeCommand`: its `verb`, and as JSON the fields that are
-not at their default. Verbs and the names of fields stay as they are: clients and agents of other versions know them.
-"""
+`pyswarm.remote.node_client.ask` sends a command as a `NodeCommand`, which holds its `verb` and, as JSON, the fields
+that differ from their defaults. Verbs and field names must not change, because clients and agents of other versions
+rely on them."""
 
 from __future__ import annotations
 
@@ -22,34 +22,34 @@ Answer = TypeVar("Answer")
 Ask = TypeVar("Ask", bound="NodeRequest[Any]")
 Struct = Mapping[str, Any]  # Any: a struct of the Engine API
 Nothing = dict[str, str]
-"""The answer `{}`."""
+"""The empty result `{}`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeRequest(Message, Generic[Answer]):
-    """A command; `Answer` is the JSON of its result."""
+    """Base class of commands. `Answer` is the JSON type of the result."""
 
     verb: ClassVar[str]
     exact: ClassVar[bool] = False
-    """An agent that does not know an argument refuses it; else it does without."""
+    """Whether an agent must refuse unknown arguments instead of ignoring them."""
 
     def command(self, node: str = "", *, eof: bool = True) -> NodeCommand:
-        """As it travels to a node; without `eof` data follow."""
+        """Return the message that carries this command to a node. If `eof` is false, data follows."""
         return NodeCommand(node=node, verb=self.verb, args=self.arguments(), eof=eof)
 
     def arguments(self) -> str:
-        """The fields as JSON."""
+        """Return the non-default fields as JSON."""
         given = {each.name: (getattr(self, each.name), each) for each in own_fields(self)}
         return json.dumps({name: value for name, (value, each) in given.items() if value != _default(each)})
 
 
 def _default(argument: Field[Any]) -> object:
-    """MISSING for one that has to be given."""
+    """Return an argument's default, or MISSING if it is required."""
     return argument.default if argument.default_factory is MISSING else argument.default_factory()
 
 
 def read(request: type[Ask], arguments: str) -> Ask:
-    """The counterpart of `arguments`. Raises Invalid."""
+    """Parse the JSON produced by `arguments`. Raises Invalid."""
     try:
         found = json.loads(arguments or "{}")
     except ValueError as error:
@@ -73,7 +73,7 @@ def read(request: type[Ask], arguments: str) -> Ask:
 
 @cache
 def _kinds(request: type[NodeRequest[Any]]) -> Mapping[str, tuple[type, ...]]:
-    """What each argument may be in JSON."""
+    """Return the JSON types that each argument accepts."""
     hints = typing.get_type_hints(request)
     return {each.name: tuple(_json_of(hints[each.name])) for each in own_fields(request)}
 
@@ -94,13 +94,13 @@ def _json_of(hint: Any) -> Sequence[type]:  # Any: a type of `typing`
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListImages(NodeRequest[Sequence[Struct]]):
-    """The Engine API's ImageSummaries."""
+    """List images. Returns the Engine API's ImageSummary objects."""
 
     verb = "image.ls"
     all: bool = False
-    """Steps of builds, too."""
+    """Include the intermediate images of builds."""
     users: bool = True
-    """Count their containers, which takes longer."""
+    """Count each image's containers, which takes longer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,10 +120,10 @@ class PullImage(NodeRequest[Pulled]):
     verb = "image.pull"
     reference: str
     auth: str = ""
-    """As in X-Registry-Auth, here and below."""
+    """Credentials as in X-Registry-Auth. The same holds for `auth` in the other commands."""
     platform: str = ""
     bars: bool = False
-    """The progress tells of bytes."""
+    """Report progress with byte counts."""
 
 
 class Pushed(TypedDict):
@@ -148,7 +148,7 @@ class TagImage(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveImages(NodeRequest[list[dict[str, str]]]):
-    """Rows of `Untagged` and `Deleted`."""
+    """Remove images. Returns rows of `Untagged` and `Deleted`."""
 
     verb = "image.rm"
     references: tuple[str, ...]
@@ -166,18 +166,18 @@ class PruneImages(NodeRequest[Pruned]):
     verb = "image.prune"
     all: bool = False
     before: float | None = None
-    """Made before this Unix time."""
+    """Only images created before this Unix time."""
     labels: tuple[str, ...] = ()
     without: tuple[str, ...] = ()
     keep: tuple[str, ...] = ()
-    """References of images that stay."""
+    """References of images to keep."""
     steps: str = ""
-    """Those alone that builds have left: the `old` ones, or `all`. Agents of 0.1.0 take no notice of it."""
+    """Prune only the intermediate images of builds: the `old` ones, or `all`. Agents of 0.1.0 ignore this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageHistory(NodeRequest[Sequence[Struct]]):
-    """The Engine API's HistoryResponseItems."""
+    """Return an image's history as the Engine API's HistoryResponseItem objects."""
 
     verb = "image.history"
     name: str
@@ -196,7 +196,7 @@ class ResolveImage(NodeRequest[Resolved]):
     reference: str
     auth: str = ""
     built: bool = False
-    """Only if it was built in the cluster; `created` is the time of its making."""
+    """Resolve it only if it was built in the cluster; `created` is then its build time."""
 
 
 class Identified(TypedDict):
@@ -205,7 +205,7 @@ class Identified(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EnsureImage(NodeRequest[Identified]):
-    """Have it as for a task, from another node or its registry."""
+    """Make the image available as for a task, fetching it from another node or its registry."""
 
     verb = "image.ensure"
     reference: str
@@ -215,7 +215,7 @@ class EnsureImage(NodeRequest[Identified]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DescribeImage(NodeRequest[Struct]):
-    """The Engine API's DistributionInspect."""
+    """Describe an image in its registry. Returns the Engine API's DistributionInspect."""
 
     verb = "image.describe"
     reference: str
@@ -224,7 +224,7 @@ class DescribeImage(NodeRequest[Struct]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListTags(NodeRequest[list[str]]):
-    """The tags that the registry has."""
+    """List a repository's tags in its registry."""
 
     verb = "image.tags"
     repository: str
@@ -242,7 +242,7 @@ class CheckLogin(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SearchImages(NodeRequest[Sequence[Struct]]):
-    """The Engine API's results."""
+    """Search a registry. Returns the Engine API's search results."""
 
     verb = "image.search"
     term: str
@@ -251,7 +251,7 @@ class SearchImages(NodeRequest[Sequence[Struct]]):
 
 
 class BuildSecret(TypedDict, total=False):
-    """A secret for `RUN --mount=type=secret,id=...`: its value, or a file of the node as its source."""
+    """A secret for `RUN --mount=type=secret,id=...`, given as its value or as a file on the node."""
 
     id: str
     source: str
@@ -259,7 +259,7 @@ class BuildSecret(TypedDict, total=False):
 
 
 def build_secret(id: str, data: bytes) -> BuildSecret:
-    """Bytes that are no UTF-8 travel as lone surrogates."""
+    """Build a secret from bytes. Bytes that are not valid UTF-8 are sent as lone surrogates."""
     return BuildSecret(id=id, value=data.decode(errors="surrogateescape"))
 
 
@@ -268,14 +268,14 @@ RED = "\x1b[91m"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BuildImage(NodeRequest[Identified]):
-    """Everything that Compose's `build` can say."""
+    """Build an image. The fields cover everything in Compose's `build`."""
 
     verb = "image.build"
     exact = True
     context: str
-    """A directory of the node, the URL of a git repository or archive, or "-": a tar archive follows."""
+    """A directory on the node, the URL of a git repository or archive, or "-" if a tar archive follows."""
     dockerfile: str = ""
-    """Path, relative to the context; "" is Dockerfile (or Containerfile)."""
+    """Path relative to the context; "" means Dockerfile (or Containerfile)."""
     dockerfile_inline: str = ""
     tags: tuple[str, ...] = ()
     args: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -284,7 +284,8 @@ class BuildImage(NodeRequest[Identified]):
     cache_to: tuple[str, ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     network: str = ""
-    """"", host or default: the node's network; none; or `container:` and the id of a task of the node: that one's."""
+    """"", `host` or `default` for the node's network; `none`; or `container:` and the id of a task on the node, to
+    share its network."""
     extra_hosts: tuple[str, ...] = ()
     """`name:address` or `name=address`."""
     secrets: tuple[BuildSecret, ...] = ()
@@ -301,14 +302,14 @@ class BuildImage(NodeRequest[Identified]):
     auths: Mapping[str, str] = field(default_factory=dict[str, str])
     """Logins for the registries of base images."""
     limits: Mapping[str, str | Sequence[str]] = field(default_factory=dict[str, str | Sequence[str]])
-    """Of the steps' containers, by buildah's names for them."""
+    """Resource limits of the build steps' containers, under buildah's option names."""
     mark_errors: bool = False
-    """Begin what a step writes to its standard error with RED."""
+    """Prefix the steps' standard error output with RED."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CopyImage(NodeRequest[Nothing]):
-    """Pieces of its files, each with the file's name."""
+    """Stream an image's files in chunks, each with its file's name."""
 
     verb = "image.save"
     reference: str
@@ -316,7 +317,7 @@ class CopyImage(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SaveImages(NodeRequest[Nothing]):
-    """An archive of docker's with them all, in pieces."""
+    """Stream the images as one Docker archive."""
 
     verb = "image.archive"
     references: tuple[str, ...] = ()
@@ -328,26 +329,26 @@ class Loaded(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadImages(NodeRequest[Loaded]):
-    """Those of the docker archive that follows: their names."""
+    """Load the images in the Docker archive that follows. Returns their names."""
 
     verb = "image.load"
     platforms: tuple[str, ...] = ()
-    """Those alone that are for one of these: `linux/arm64`."""
+    """Load only images for one of these platforms, such as `linux/arm64`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportImage(NodeRequest[Identified]):
-    """Make an image of a root file system."""
+    """Create an image from a root file system."""
 
     verb = "image.import"
     source: str
-    """The URL of its tar archive, or "-": it follows."""
+    """The URL of its tar archive, or "-" if the archive follows."""
     name: str = ""
     message: str = ""
     changes: tuple[str, ...] = ()
-    """Lines of a Dockerfile."""
+    """Dockerfile instructions to apply."""
     platform: str = ""
-    """`linux/arm/v7`; the node's own where it is not said."""
+    """A platform such as `linux/arm/v7`; defaults to the node's own."""
 
 
 # ------------------------------------------------------------------------------------------------- volumes
@@ -355,14 +356,14 @@ class ImportImage(NodeRequest[Identified]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListVolumes(NodeRequest[Sequence[Struct]]):
-    """The Engine API's volumes."""
+    """List the node's volumes in the Engine API's format."""
 
     verb = "volume.ls"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VolumeCopies(NodeRequest[Sequence[Struct]]):
-    """`Name`, `Size`, `Writer`, `WrittenAt` and `CopiedAt` of the volumes that the node has."""
+    """Return `Name`, `Size`, `Writer`, `WrittenAt` and `CopiedAt` for each of the node's volumes."""
 
     verb = "volume.copies"
     names: tuple[str, ...] = ()
@@ -370,7 +371,7 @@ class VolumeCopies(NodeRequest[Sequence[Struct]]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MakeVolume(NodeRequest[bool]):
-    """Have an empty volume before a container mounts it; whether it is new."""
+    """Create an empty volume before a container mounts it. Returns whether it is new."""
 
     verb = "volume.create"
     name: str
@@ -379,7 +380,7 @@ class MakeVolume(NodeRequest[bool]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoveVolume(NodeRequest[Struct]):
-    """Answers with what it was, as `VolumeCopies` does."""
+    """Remove a volume. Returns its last state, in the format of `VolumeCopies`."""
 
     verb = "volume.rm"
     name: str
@@ -420,36 +421,37 @@ class DeleteTrash(NodeRequest[Nothing]):
 
 
 Still = Mapping[str, Sequence[str]]
-"""The commands `before` and `after` the moment at which nobody writes to a volume."""
+"""The commands to run `before` and `after` the moment at which writes to a volume are frozen."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SendVolume(NodeRequest[Nothing]):
-    """The pass `number` of a volume's copy, with what became different since another one: pieces, each with the name
-    of the part that it belongs to."""
+    """Send copy pass `number` of a volume, with the changes since the pass `since`.
+
+    The data comes in chunks, each with the name of the part that it belongs to."""
 
     verb = "volume.send"
     name: str
     number: str
     since: str = ""
     still: Mapping[str, Sequence[str]] | None = None
-    """The volume as it is at one moment, though it is in use."""
+    """If set, send a point-in-time copy of the volume even though it is in use."""
     to: str = ""
-    """The node that takes it."""
+    """The receiving node."""
     at: str = ""
-    """Where that node listens for it. Pieces come where it cannot be reached."""
+    """The address at which that node listens. If it is unreachable, the chunks are returned instead."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReceiveVolume(NodeRequest[Nothing]):
-    """Take the pieces of `SendVolume`, which follow."""
+    """Receive the chunks from `SendVolume`, which follow."""
 
     verb = "volume.receive"
     name: str
     number: str
     since: str = ""
     source: str = ""
-    """The node that sends them, which may also bring the pass itself."""
+    """The sending node, which may also deliver the pass directly."""
 
 
 class Digest(TypedDict):
@@ -461,32 +463,32 @@ class DigestVolume(NodeRequest[Digest]):
     verb = "volume.digest"
     name: str
     arriving: bool = False
-    """Of the copy that is on its way, not of the volume."""
+    """Digest the incoming copy instead of the volume."""
     links: bool = True
-    """Count the names of each file."""
+    """Include each file's hard link count."""
     of: str = ""
-    """Of what this pass sent."""
+    """Digest the data that this pass sent."""
 
 
 class Settled(TypedDict):
     kept: str
-    """The volume that is kept of what was there."""
+    """Name of the volume that preserves the previous contents."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleVolume(NodeRequest[Settled]):
-    """The copy takes the volume's place."""
+    """Replace the volume with the received copy."""
 
     verb = "volume.settle"
     name: str
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     copied: float = 0.0
-    """It stays a copy: of this moment."""
+    """If set, the volume remains a replica, reflecting this point in time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SaveVolume(NodeRequest[Nothing]):
-    """A tar archive of a volume as it is at one moment."""
+    """Stream a point-in-time tar archive of a volume."""
 
     verb = "volume.save"
     name: str
@@ -495,7 +497,7 @@ class SaveVolume(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadVolume(NodeRequest[Settled]):
-    """Make a volume of a tar archive, which follows."""
+    """Create a volume from the tar archive that follows."""
 
     verb = "volume.load"
     name: str
@@ -508,13 +510,13 @@ class BackedUp(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackUpVolume(NodeRequest[BackedUp]):
-    """Back a volume up as it is at one moment; see `pyswarm.specs.BackupSpec`."""
+    """Make a point-in-time backup of a volume. See `pyswarm.specs.BackupSpec`."""
 
     verb = "volume.backup"
     name: str
     to: str
     secret: str
-    """What the secret holds."""
+    """The secret's contents."""
     keep: Mapping[str, str] = field(default_factory=dict[str, str])
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     series: str = ""
@@ -530,7 +532,7 @@ class Restored(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestoreVolume(NodeRequest[Restored]):
-    """Fetch a backup, as `ReceiveVolume` does a copy."""
+    """Fetch a backup into an incoming copy, as `ReceiveVolume` does for a transfer."""
 
     verb = "volume.restore"
     name: str
@@ -538,12 +540,12 @@ class RestoreVolume(NodeRequest[Restored]):
     secret: str
     snapshot: str
     number: str = ""
-    """What has come under it is not fetched again."""
+    """Identifies the pass; data that has already arrived under it is not fetched again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscardVolume(NodeRequest[Nothing]):
-    """What came of the copy goes."""
+    """Discard the incoming copy."""
 
     verb = "volume.discard"
     name: str
@@ -554,14 +556,13 @@ class DiscardVolume(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiskUse(NodeRequest[dict[str, Struct]]):
-    """Of `images`, `volumes` and `containers` how many there are (`total`, `active`) and their bytes (`size`,
-    `reclaimable`)."""
+    """Return counts (`total`, `active`) and bytes (`size`, `reclaimable`) for `images`, `volumes` and `containers`."""
 
     verb = "system.df"
 
 
 class Way(TypedDict):
-    """What a node has to reach."""
+    """An endpoint that a node must be able to reach."""
 
     name: str
     address: str
@@ -571,49 +572,50 @@ class Way(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Examine(NodeRequest[Sequence[Struct]]):
-    """How the machine is: the fields of `pyswarm.api.Finding`."""
+    """Run the machine's health checks. Returns the fields of a `pyswarm.api.Finding` for each problem."""
 
     verb = "node.doctor"
     now: float
-    """The managers' time."""
+    """The managers' current time."""
     ways: tuple[Way, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RepairNetwork(NodeRequest[Sequence[str]]):
-    """What the kernel did not have as it should, and has now."""
+    """Repair the node's kernel network state. Returns what was wrong and has been fixed."""
 
     verb = "node.repair"
 
 
 class End(TypedDict):
-    """Of a way that VXLAN's packets take."""
+    """One node's endpoint in a VXLAN probe."""
 
     number: int
-    """From 1 on, of all nodes that take part."""
+    """The node's number among all participating nodes, starting at 1."""
     address: str
 
 
 class Passed(TypedDict):
     delay: float
-    """Seconds there and back; below 0 when nothing came."""
+    """Round-trip time in seconds; negative if there was no reply."""
     large: bool
-    """Whether packets as large as the link takes came back, too."""
+    """Whether packets of the link's full MTU also came back."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Probe(NodeRequest[Mapping[str, Passed]]):
-    """Whether VXLAN's packets reach the peers, which do the same meanwhile: by their numbers."""
+    """Test whether VXLAN packets reach the peers, which run the same probe concurrently. Returns results by peer
+    number."""
 
     verb = "node.probe"
     number: int
-    """This node's."""
+    """This node's number."""
     seconds: float
     peers: tuple[End, ...] = ()
 
 
 class Settings(TypedDict):
-    """Those of a node's own settings that may change while it is in its cluster (`pyswarm.host.nodeconfig`)."""
+    """The node settings that can change while the node is in a cluster (see `pyswarm.host.nodeconfig`)."""
 
     metrics_addr: str
     docker_addr: str
@@ -625,11 +627,12 @@ class Settings(TypedDict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChangeSettings(NodeRequest[Settings]):
-    """The node's settings, with the changes, all or none. Whoever reads them begins anew; containers go on."""
+    """Apply the changes atomically and return the node's settings. The affected daemons restart; containers keep
+    running."""
 
     verb = "node.settings"
     changes: Mapping[str, Any] = field(default_factory=dict[str, Any])
-    """Some fields of `Settings`."""
+    """A subset of the fields of `Settings`."""
 
 
 class Outcome(TypedDict):
@@ -639,7 +642,7 @@ class Outcome(TypedDict):
 
 
 class Program(TypedDict):
-    """The pyswarm that is installed, and what became of the last upgrade."""
+    """The installed pyswarm version and the outcome of the last upgrade."""
 
     kind: str
     version: str
@@ -655,7 +658,7 @@ class DescribeProgram(NodeRequest[Program]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TakePackage(NodeRequest[Nothing]):
-    """Keep the package that follows, if it is what was sent."""
+    """Store the package that follows, if it matches its digest."""
 
     verb = "node.take"
     name: str
@@ -665,20 +668,20 @@ class TakePackage(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Upgrade(NodeRequest[Nothing]):
-    """Put packages that were taken in the place of what is installed."""
+    """Replace the installed version with previously uploaded packages."""
 
     verb = "node.upgrade"
     packages: tuple[str, ...]
-    """Their names."""
+    """The packages' names."""
     dry: bool = False
-    """Only look whether they could be installed."""
+    """Only check whether they could be installed."""
     patience: float = 180.0
-    """Seconds in which the node has to be back; else it has its former version again."""
+    """Seconds within which the node must be back; otherwise it rolls back to its previous version."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConfirmUpgrade(NodeRequest[Nothing]):
-    """Whether the new version stays, or the former one comes back."""
+    """Keep the new version, or roll back to the previous one."""
 
     verb = "node.judge"
     good: bool
@@ -690,7 +693,7 @@ class ConfirmUpgrade(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskRequest(NodeRequest[Answer]):
-    """About a task that runs on the node."""
+    """Base class of commands about a task that is running on the node."""
 
     task: str
 
@@ -704,7 +707,7 @@ class ContainerReference(TypedDict, total=False):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FilesRequest(NodeRequest[Answer]):
-    """About the container of a task, or one that was made by hand, whether it runs or not."""
+    """Base class of commands about a task's container or a standalone container, running or not."""
 
     task: str = ""
     container: str = ""
@@ -721,7 +724,7 @@ class Kill(TaskRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Restart(TaskRequest[Nothing]):
-    """Stop its main process and start it anew in the same container."""
+    """Stop its main process and start it again in the same container."""
 
     verb = "task.restart"
     timeout: float | None = None
@@ -731,7 +734,7 @@ class Restart(TaskRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StopLike(TaskRequest[Nothing]):
-    """How it is to be stopped when the managers say so."""
+    """Set the signal and timeout to use when the managers stop the task."""
 
     verb = "task.stopping"
     timeout: float | None = None
@@ -746,7 +749,7 @@ class Pause(TaskRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Resize(TaskRequest[Nothing]):
-    """The container's own terminal, if it has one."""
+    """Resize the container's own terminal, if it has one."""
 
     verb = "task.resize"
     rows: int
@@ -755,21 +758,21 @@ class Resize(TaskRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stats(TaskRequest[Struct]):
-    """The fields of `pyswarm.objects.ContainerStats`."""
+    """Return the task's stats, as the fields of `pyswarm.objects.ContainerStats`."""
 
     verb = "task.stats"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Health(TaskRequest[Struct]):
-    """`FailingStreak` and `Log` of the Engine API's Health."""
+    """Return `FailingStreak` and `Log` of the Engine API's Health."""
 
     verb = "task.health"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckUser(TaskRequest[str]):
-    """Why no command can be run as `NAME[:GROUP]` in its container; "" if one can."""
+    """Return why no command can run as `NAME[:GROUP]` in the container, or "" if one can."""
 
     verb = "task.user"
     user: str
@@ -777,14 +780,14 @@ class CheckUser(TaskRequest[str]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sizes(NodeRequest[dict[str, int]]):
-    """Bytes that each container has written, by its task's id."""
+    """Return the size in bytes of each container's writable layer, by task id."""
 
     verb = "task.sizes"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Top(FilesRequest[Any]):  # Any: rows or a struct
-    """A row of `ps -ef` for each process; with `args` `titles` and `rows` of the node's `ps ARGS`."""
+    """Return a `ps -ef` row for each process or, with `args`, the `titles` and `rows` of the node's `ps ARGS`."""
 
     verb = "task.top"
     args: str = ""
@@ -792,7 +795,7 @@ class Top(FilesRequest[Any]):  # Any: rows or a struct
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StatFile(FilesRequest[Struct]):
-    """The Engine API's stat of a file."""
+    """Return a file's stat in the Engine API's format."""
 
     verb = "task.stat"
     path: str
@@ -800,14 +803,14 @@ class StatFile(FilesRequest[Struct]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadFiles(FilesRequest[Nothing]):
-    """A file or directory as a tar archive, in pieces."""
+    """Stream a file or directory as a tar archive."""
 
     verb = "task.read"
     path: str
     bare: bool = False
-    """Without what is mounted in it."""
+    """Exclude anything mounted inside it."""
     socket: str = ""
-    """Beside the one of Docker's Engine API on this machine: the archive is written there, and not sent."""
+    """A socket next to this machine's Engine API socket. If set, the archive is written there instead of being sent."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -817,23 +820,23 @@ class WriteFiles(FilesRequest[Nothing]):
     verb = "task.write"
     path: str
     keep: bool = False
-    """With the owners that it names."""
+    """Keep the owners recorded in the archive."""
     any_kind: bool = False
-    """A directory may take a file's place, and the other way round."""
+    """Allow a directory to replace a file, and vice versa."""
     socket: str = ""
-    """As for `ReadFiles`: the archive is read there, and does not follow."""
+    """As for `ReadFiles`: if set, the archive is read from that socket instead of following the command."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Changes(FilesRequest[Sequence[Struct]]):
-    """What differs from the image, as the Engine API tells it."""
+    """List the files that differ from the image, in the Engine API's format."""
 
     verb = "task.changes"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Commit(FilesRequest[Identified]):
-    """Make an image of the container."""
+    """Create an image from the container."""
 
     verb = "task.commit"
     name: str = ""
@@ -841,19 +844,19 @@ class Commit(FilesRequest[Identified]):
     comment: str = ""
     pause: bool = True
     instructions: tuple[str, ...] = ()
-    """Lines of a Dockerfile."""
+    """Dockerfile instructions to apply."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpdateContainer(FilesRequest[Nothing]):
-    """It keeps to the limits of its spec from now on, should it run."""
+    """Apply the resource limits in the container's spec, if it is running."""
 
     verb = "container.update"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitNetworks(NodeRequest[Nothing]):
-    """Answered when a container made by hand, called by its id, is on these networks, should it run."""
+    """Wait until a standalone container, given by id, is attached to these networks, if it is running."""
 
     verb = "container.connected"
     container: str
@@ -862,7 +865,7 @@ class AwaitNetworks(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitRemoval(NodeRequest[Nothing]):
-    """Answered when nothing is left here of tasks that the managers have removed: no image or volume is in use."""
+    """Wait until the node has cleaned up these removed tasks, so that their images and volumes are no longer in use."""
 
     verb = "task.gone"
     tasks: tuple[str, ...]
@@ -870,7 +873,7 @@ class AwaitRemoval(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForgetContainer(NodeRequest[Nothing]):
-    """Remove the files of a container made by hand, called by its id, that was never started."""
+    """Remove the files of a standalone container, given by id, that was never started."""
 
     verb = "container.forget"
     container: str
@@ -878,7 +881,7 @@ class ForgetContainer(NodeRequest[Nothing]):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PruneContainers(NodeRequest[Nothing]):
-    """Remove the files of all whose ids are not to be kept."""
+    """Remove the files of all standalone containers except those in `keep`."""
 
     verb = "container.prune"
     keep: tuple[str, ...] = ()

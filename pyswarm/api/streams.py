@@ -1,4 +1,4 @@
-"""Messages that pass between a client and a node by way of the managers: logs, exec and commands."""
+"""Messages that pass between a client and a node through the managers: logs, exec and commands."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from pyswarm.transport.message import Message, dataclass
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogsRequest(Message):
     services: tuple[str, ...] = ()
-    """Ids."""
+    """Service ids."""
     tasks: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
     follow: bool = False
-    """Also tasks that start later."""
+    """Keep streaming, including tasks that start later."""
     tail: int = -1
     """Lines per task; -1 is all."""
     since: float = 0.0
@@ -23,14 +23,14 @@ class LogsRequest(Message):
     stdout: bool = True
     stderr: bool = True
     tail_until: bool = False
-    """`tail` counts back from `until`, not from the end: for going back in time."""
+    """Count `tail` back from `until` instead of from the end, for paging backwards."""
     batches: bool = False
-    """The caller reads `LogMessage.lines`."""
+    """Whether the caller can read `LogMessage.lines`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogMessage(Message):
-    """A piece of a log; or, with `warning`, why a part of it is missing."""
+    """A chunk of a log or, with `warning`, the reason why part of it is missing."""
 
     task_id: str = ""
     service_id: str = ""
@@ -43,7 +43,7 @@ class LogMessage(Message):
     data: bytes = b""
     warning: str = ""
     lines: bytes = b""
-    """Instead of `stream` and `data` many lines of a task, of which the first has the time `nanos`: see
+    """A batch of one task's lines, used instead of `stream` and `data`. `nanos` is the time of the first line. See
     `pyswarm.logs.batches`."""
 
 
@@ -61,8 +61,8 @@ class ExecStart(Message):
     rows: int = 0
     cols: int = 0
     attach: bool = False
-    """Join the streams of the container's own process instead of running `argv`; `exit` is the container's code.
-    Whoever goes away leaves the process to itself."""
+    """Attach to the container's main process instead of running `argv`; `exit` is then the container's exit code.
+    Disconnecting leaves the process running."""
 
 
 FOLLOWED = b"followed"
@@ -70,9 +70,11 @@ FOLLOWED = b"followed"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExecInputMessage(Message):
-    """The first message starts; the next ones feed. `detach` leaves the command to itself: it goes on, and the
-    answer is `exit` with 0 at once (with its own code, should it not even start). With `FOLLOWED` as its data an empty
-    piece of output tells of the start, and `exit` comes with the end."""
+    """Input to an exec stream. The first message starts the command, and later ones feed it.
+
+    `detach` leaves the command running, and `exit` with 0 is returned immediately (or with the command's own code if it
+    fails to start). If the data of `detach` is `FOLLOWED`, an empty output chunk signals the start and `exit` arrives
+    when the command ends."""
 
     start: ExecStart | None = None
     kind: Literal["start", "stdin", "eof", "resize", "detach"] = "stdin"
@@ -83,26 +85,26 @@ class ExecInputMessage(Message):
 class ExecOutputMessage(Message):
     kind: Literal["stdout", "stderr", "exit"]
     data: bytes = b""
-    """For `exit` the decimal exit code."""
+    """For `exit`, the exit code in decimal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeCommand(Message):
-    """A request to one node's agent, of those in `pyswarm.api.node_commands`."""
+    """A request to one node's agent. `pyswarm.api.node_commands` lists the commands."""
 
     node: str = ""
-    """Node id; "" is the node of the manager that is asked."""
+    """Node id; "" means the node of the manager that receives the request."""
     verb: str = ""
     args: str = "{}"
-    """JSON."""
+    """The arguments as JSON."""
     data: bytes = b""
-    """Input that follows the first message, in pieces (a build context as tar)."""
+    """A chunk of the input that follows the first message, such as a build context's tar archive."""
     eof: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeReply(Message):
-    """Progress lines, then one `result` (JSON), or `error`."""
+    """A reply to a node command: progress lines, then one `result` (JSON) or an `error`."""
 
     kind: Literal["progress", "data", "result", "error"]
     text: str = ""

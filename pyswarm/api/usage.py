@@ -1,4 +1,4 @@
-"""Messages of the Control service about what tasks use."""
+"""Messages of the Control service about the tasks' resource usage."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pyswarm.transport.message import Message, dataclass
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StatsRequest(Message):
     tasks: tuple[str, ...] = ()
-    """() is all."""
+    """Task ids; () means all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,23 +21,23 @@ class StatsResponse(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FiguresRequest(Message):
-    """What the tasks of the cluster use, again and again."""
+    """Subscribes to periodic updates of the cluster's resource usage."""
 
     services: tuple[str, ...] = ()
-    """Ids of those of which every task's own figures are wanted as well."""
+    """Ids of services for which per-task usage is also wanted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Use(Message):
-    """What the tasks of a node or of a service use together, or one task."""
+    """The resource usage of one task, or the total of a node's or a service's tasks."""
 
     id: str
     cpu: float = 0.0
-    """Cores."""
+    """CPU usage in cores."""
     memory: int = 0
-    """Bytes."""
+    """Memory usage in bytes."""
     cpu_hour: tuple[float, ...] = ()
-    """Over the last hour, a value for each minute, the newest last; in the first message alone."""
+    """One value per minute over the last hour, newest last. Sent only in the first message."""
     memory_hour: tuple[float, ...] = ()
 
 

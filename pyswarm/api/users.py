@@ -1,4 +1,4 @@
-"""Messages of the Control service about people: their certificates, roles, passwords and sessions."""
+"""Messages of the Control service about users: their certificates, roles, passwords and sessions."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from pyswarm.transport.message import Message, dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IssueClientRequest(Message):
-    """A certificate for a person's command line on another machine."""
+    """Requests a client certificate for a user's command line on another machine."""
 
     name: str
     csr: str
-    """PEM; the key stays with the asker."""
+    """The certificate request in PEM. The key stays with the requester."""
     user: str = ""
-    """Name of the user whose it is. "" is who asks: an administrator without a record of their own gets one that names
-    nobody, and may do everything."""
+    """The user that the certificate is for; "" means the caller. An administrator without a user record gets a
+    certificate that names no user and has full access."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,22 +32,22 @@ class IssueClientResponse(Message):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UsersResponse(Message):
     users: tuple[User, ...] = ()
-    """By name, without digests of passwords and sessions."""
+    """Sorted by name, without password hashes or sessions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SaveUserRequest(Message):
-    """A new person, or other rights for one whom the cluster knows."""
+    """Creates a user, or changes an existing user's roles."""
 
     name: str
     grants: tuple[Grant, ...] = ()
-    """All of them; () leaves those of a known one as they are."""
+    """The complete list of grants; () leaves an existing user's grants unchanged."""
     password: str = ""
-    """For a new one; "" for none: then they come by contexts alone."""
+    """A new user's password. With "", the user can only use the command line."""
     create: bool = False
-    """Conflict if there is one of that name; else NotFound if there is none."""
+    """If set, raise Conflict if the user exists; otherwise raise NotFound if the user does not."""
     renew: bool = False
-    """End all of their contexts and sessions."""
+    """Revoke all of the user's contexts and sessions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,27 +57,27 @@ class RemoveUserRequest(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SetPasswordRequest(Message):
-    """A new password, with which all sessions end."""
+    """Sets a new password, which ends all of the user's sessions."""
 
     name: str = ""
-    """"" is who asks."""
+    """The user's name; "" means the caller."""
     password: str = ""
     current: str = ""
-    """The password that they have: who is no administrator has to know it."""
+    """The current password, required unless the caller is an administrator."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SignInRequest(Message):
-    """From the managers' page, for somebody who has typed this."""
+    """A sign-in attempt from the web UI."""
 
     name: str
     password: str
     source: str = ""
-    """Address that it came from: each has few attempts."""
+    """The client's address, used for rate limiting."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SignInResponse(Message):
     session: str
-    """The token by which the page asks on, for this person."""
+    """The session token, which the web UI sends with this user's further calls."""
     ends: float = 0.0

@@ -1,7 +1,6 @@
-"""The filters of containers, as docker has them for `ps`; pure.
+"""The container filters of `docker ps`. Pure.
 
-Of several values of a key one has to match, of labels all.
-"""
+If a key has several values, one must match; for labels, all must."""
 
 from __future__ import annotations
 
@@ -22,38 +21,38 @@ from pyswarm.specs import PortConfig
 from pyswarm.status.container_state import STATES, State, health, state
 
 Ports = Sequence[tuple[int, str]]
-"""Number and protocol of each."""
+"""A list of (port number, protocol)."""
 Place = tuple[float, str]
-"""What a list is sorted by."""
+"""A container's sort key in a list."""
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Traits:
-    """What a container is chosen by."""
+    """The attributes of a container that filters match against."""
 
     id: str
     name: str
     state: State
     image: str = ""
-    """As its spec has it, with its digest."""
+    """The image as in the spec, with its digest."""
     image_id: str = ""
-    """Without `sha256:`; "" where it is not known."""
+    """The image id without `sha256:`, or "" if it is unknown."""
     exit_code: int = 0
     health: str = ""
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     networks: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Names by id."""
+    """Network names by id."""
     mounts: Collection[str] = ()
-    """Sources and targets."""
+    """The sources and targets of its mounts."""
     published: Ports = ()
     exposed: Ports = ()
     is_task: bool = True
-    """Whether it is a service's."""
+    """Whether it belongs to a service."""
 
 
 def traits(task: Task, networks: Mapping[str, str]) -> Traits:
-    """Of a service's container; `networks` are names by id."""
+    """Return the traits of a service's container. `networks` maps ids to names."""
     status, spec = task.status, task.spec.container
     return Traits(
         id=task.id,
@@ -80,7 +79,7 @@ def exposed(ports: Sequence[PortConfig]) -> Ports:
 
 
 def meshed(task: Task) -> Sequence[PortConfig]:
-    """The ports that the routing mesh reaches the container at."""
+    """Return the container's ports that are reached through the routing mesh."""
     return [port for port in task.endpoint.ports if port.publish_mode == "ingress"]
 
 
@@ -97,7 +96,7 @@ def _ancestor(found: Traits, value: str) -> bool:
 
 
 def _name(found: Traits, value: str) -> bool:
-    """A regular expression, with or without the slash."""
+    """Match a regular expression against the name, with or without its leading slash."""
     return part_of(value, found.name) or part_of(value, f"/{found.name}")
 
 
@@ -120,7 +119,7 @@ _MATCHERS: Mapping[str, Callable[[Traits, str], bool]] = {
     "volume": lambda found, value: value in found.mounts,
 }
 PLACES = ("before", "since")
-"""Those that name another container."""
+"""The filters that refer to another container."""
 _VALUES: Mapping[str, Sequence[str]] = {
     "status": STATES,
     "health": ("starting", "healthy", "unhealthy", "none"),
@@ -132,8 +131,8 @@ _VALUES: Mapping[str, Sequence[str]] = {
 
 
 def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
-    """Raise Invalid for a key that containers cannot be filtered by, and for a value that it cannot have. `more` are
-    keys that somebody else answers."""
+    """Raise Invalid for an unknown filter key or an invalid value. `more` lists additional keys that the caller
+    handles."""
     by_key(pairs, sorted({*_MATCHERS, *PLACES, *more}))
     for key, value in pairs:
         if key in _VALUES and value not in _VALUES[key]:
@@ -143,14 +142,14 @@ def check(pairs: Sequence[tuple[str, str]], more: Sequence[str] = ()) -> None:
 
 
 def any_state(pairs: Sequence[tuple[str, str]]) -> bool:
-    """Whether the filters mean containers that do not run, too. To ask for an exit code, or for what was made before
-    another container, does not: what is listed is often removed."""
+    """Return whether the filters also select containers that are not running. Filtering by exit code or by `before`
+    does not, because the listed containers are often removed next."""
     return any(key == "status" for key, _ in pairs)
 
 
 def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tuple[str, str]]) -> list[T]:
-    """Those that pass all filters, of containers of which the newest comes first. Raises NotFound for one that `before`
-    or `since` names."""
+    """Return the containers (ordered newest first) that pass all filters. Raises NotFound if `before` or `since` names
+    an unknown container."""
     every, between = [traits(each) for each in found], Between(pairs)
     for index, each in enumerate(every):
         between.see(each, (index, ""))
@@ -159,12 +158,12 @@ def chosen(found: Sequence[T], traits: Callable[[T], Traits], pairs: Sequence[tu
 
 
 def passes(found: Traits, pairs: Sequence[tuple[str, str]]) -> bool:
-    """Whether a container passes the filters, but for `PLACES`."""
+    """Return whether a container passes the filters other than `PLACES`."""
     return met(by_key(pairs), lambda key, value: key not in _MATCHERS or _MATCHERS[key](found, value))
 
 
 class Between:
-    """What `before` and `since` leave of a list that has the newest first. It is shown all containers, in any order."""
+    """Resolves `before` and `since` to bounds in a newest-first list. It must be shown all containers, in any order."""
 
     def __init__(self, pairs: Sequence[tuple[str, str]]) -> None:
         self.named = [pair for pair in pairs if pair[0] in PLACES]
@@ -176,7 +175,7 @@ class Between:
                 self._places[ref] = min(place, self._places.get(ref, place))
 
     def bounds(self) -> tuple[Place, Place]:
-        """Neither belongs to it. Raises NotFound for a container that is named, and was not seen."""
+        """Return the exclusive bounds. Raises NotFound if a named container was not seen."""
         first, last = (-math.inf, ""), (math.inf, "")
         for key, ref in self.named:
             if (place := self._places.get(ref)) is None:

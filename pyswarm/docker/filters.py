@@ -1,4 +1,4 @@
-"""The rule that all of docker's filters follow, whatever they choose among; pure."""
+"""The matching rule common to all of Docker's filters. Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Filters = Mapping[str, Sequence[str]]
 
 
 def by_key(pairs: Iterable[tuple[str, str]], known: Collection[str] = ()) -> Filters:
-    """Raises Invalid for a key that is not among the `known` ones, if any are named."""
+    """Group filter values by key. If `known` is given, raises Invalid for any other key."""
     found: dict[str, list[str]] = {}
     for key, value in pairs:
         if known and key not in known:
@@ -21,7 +21,7 @@ def by_key(pairs: Iterable[tuple[str, str]], known: Collection[str] = ()) -> Fil
 
 
 def met(filters: Filters, holds: Callable[[str, str], bool]) -> bool:
-    """Whether one value of every key holds; of labels, all."""
+    """Return whether at least one value of every key matches, and all values of label keys."""
     return all(
         (all if key.endswith("label") else any)(holds(key, value) for value in values)
         for key, values in filters.items()

@@ -1,4 +1,4 @@
-"""Values as people read them: ages, sizes, cut-off ids and texts; pure. The wording is docker's."""
+"""Human-readable formats for ages, sizes, ids and texts, with Docker's wording. Pure."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from pyswarm.objects import TaskState
 from pyswarm.specs import PortConfig
 
 SHORT_ID = 12
-"""Characters of an id in tables."""
+"""Length of an id in tables."""
 
 
 def duration(seconds: float) -> str:
-    """Docker's words for a span of time: `Less than a second`, `About an hour`, `3 weeks`."""
+    """Format a duration as Docker does: `Less than a second`, `About an hour`, `3 weeks`."""
     whole = int(seconds)
     if whole < 1:
         return "Less than a second"
@@ -35,12 +35,12 @@ def duration(seconds: float) -> str:
 
 
 def ago(stamp: float, now: float) -> str:
-    """`5 minutes ago`; `N/A` for a time that never was."""
+    """Format a past time as `5 minutes ago`, or `N/A` if it is 0."""
     return f"{duration(now - stamp)} ago" if stamp else "N/A"
 
 
 def decimal_size(count: float) -> str:
-    """Bytes in powers of 1,000 with 3 digits, as `image ls` shows them: `7.8MB`."""
+    """Format bytes in powers of 1,000 with 3 digits, as `image ls` does: `7.8MB`."""
     for unit in ("B", "kB", "MB", "GB", "TB", "PB"):
         text = f"{count:.3g}"
         if float(text) < 1000 or unit == "PB":
@@ -50,7 +50,7 @@ def decimal_size(count: float) -> str:
 
 
 def binary_size(count: float) -> str:
-    """Bytes in powers of 1,024 with 4 digits, as `info` and `stats` show them: `1.944GiB`."""
+    """Format bytes in powers of 1,024 with 4 digits, as `info` and `stats` do: `1.944GiB`."""
     for unit in ("B", "KiB", "MiB", "GiB", "TiB", "PiB"):
         if count < 1024 or unit == "PiB":
             return f"{count:.4g}{unit}"
@@ -59,32 +59,32 @@ def binary_size(count: float) -> str:
 
 
 def state(value: TaskState) -> str:
-    """A task state as `ps` writes it: `Running`."""
+    """Format a task state as `ps` does: `Running`."""
     return value.name.capitalize()
 
 
 def current_state(value: TaskState, stamp: float, now: float) -> str:
-    """`Running 2 minutes ago`."""
+    """Format a state with its age: `Running 2 minutes ago`."""
     return f"{state(value)} {duration(now - stamp).lower()} ago"
 
 
 def short(identifier: str, full: bool = False) -> str:
-    """An id cut to the length that tables have, unless `full`."""
+    """Truncate an id to its length in tables, unless `full` is set."""
     return identifier if full else identifier[:SHORT_ID]
 
 
 def command(words: Sequence[str]) -> str:
-    """A command line as docker's lists have it: words with a space between quotes, as they are."""
+    """Format a command line as Docker's lists do: arguments that contain a space are quoted, without escaping."""
     return " ".join(f"'{word}'" if " " in word else word for word in words)
 
 
 def ellipsis(text: str, width: int) -> str:
-    """`text` in at most `width` characters, the last one an ellipsis if some are missing."""
+    """Truncate `text` to `width` characters, ending in an ellipsis if anything was cut."""
     return text if len(text) <= width else text[: width - 1] + "…"
 
 
 def image(reference: str, full: bool = False) -> str:
-    """An image reference without its digest (unless that is all there is, or `full`)."""
+    """Return an image reference without its digest, unless `full` is set."""
     name, separator, _ = reference.partition("@")
     if full or not separator:
         return reference
@@ -92,13 +92,13 @@ def image(reference: str, full: bool = False) -> str:
 
 
 def natural(text: str) -> list[tuple[int, int, str]]:
-    """A sort key in which web.2 comes before web.10."""
+    """Return a natural sort key, in which web.2 comes before web.10."""
     parts = re.split(r"(\d+)", text)
     return [(1, int(part), "") if part.isdigit() else (0, 0, part) for part in parts if part]
 
 
 def ports(published: Sequence[PortConfig]) -> str:
-    """Published ports as `service ls` shows them, neighbours joined: `*:80-81->8080-8081/tcp`."""
+    """Format published ports as `service ls` does, merging consecutive ones: `*:80-81->8080-8081/tcp`."""
     wanted = sorted(
         (port for port in published if port.publish_mode == "ingress"),
         key=lambda port: (port.protocol, port.published_port, port.target_port),
@@ -107,7 +107,7 @@ def ports(published: Sequence[PortConfig]) -> str:
 
 
 def host_ports(published: Iterable[PortConfig]) -> str:
-    """Host-mode ports of one task: `*:8080->80/tcp,*:53->53/udp`."""
+    """Format one task's host-mode ports: `*:8080->80/tcp,*:53->53/udp`."""
     return ",".join(f"*:{p.published_port}->{p.target_port}/{p.protocol}" for p in published)
 
 

@@ -1,4 +1,4 @@
-"""Labels of containers, and labels as filters ask for them; pure."""
+"""Container labels and label filters. Pure."""
 
 from __future__ import annotations
 
@@ -8,29 +8,31 @@ from pyswarm.objects import Task
 from pyswarm.specs import STACK_LABEL
 
 ANONYMOUS = "com.docker.volume.anonymous"
-"""docker's label of a volume that was made without a name: `volume prune` removes those that nothing uses."""
+"""Docker's label for anonymous volumes. `volume prune` removes the unused ones."""
 LENT_TO = "pyswarm.lent-to"
-"""On a network, volume, secret or config: the stacks, separated by commas, whose operators may use it though it is not
-theirs; `*` for all."""
+"""Label on a network, volume, secret or config: a comma-separated list of other stacks whose operators may use it, or
+`*` for all."""
 KEPT_OF = "pyswarm.kept-of"
-"""On a volume: the one that it was on its node, until a copy of that came from another node."""
+"""Label on a volume that preserves data displaced by a copy from another node. Its value is the original volume's
+name."""
 PROJECT_LABEL = "com.docker.compose.project"
-"""docker compose's, on each container."""
+"""Docker Compose's project label, set on each container."""
 
 
 def stack_of(task: Task) -> str:
-    """The stack that the task's service belongs to, or the Compose project of a container without a service."""
+    """Return the stack of the task's service, or the Compose project of a standalone container."""
     return task.service_labels.get(STACK_LABEL) or task.spec.container.labels.get(PROJECT_LABEL, "")
 
 
 def carries(labels: Mapping[str, str], wanted: str) -> bool:
-    """Whether a filter's `key`, or `key=value`, is among the labels."""
+    """Return whether the labels match a filter's `key` or `key=value`."""
     key, equals, value = wanted.partition("=")
     return key in labels and (not equals or labels[key] == value)
 
 
 def of_container(task: Task) -> dict[str, str]:
-    """Those of a task's container, and those by which Swarm's tools and people's scripts know whose it is."""
+    """Return a task's container labels, plus the Swarm labels by which tools and scripts identify its service, node and
+    task."""
     stack = task.service_labels.get(STACK_LABEL)
     return {
         **({STACK_LABEL: stack} if stack else {}),

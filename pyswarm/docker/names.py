@@ -1,4 +1,4 @@
-"""Names of objects: one for what was given none, the nearest to one that is misspelt, and filters by them."""
+"""Object names: generating random ones, suggesting corrections for misspelled ones, and filtering by name."""
 
 from __future__ import annotations
 
@@ -38,13 +38,14 @@ _RIGHT = (
 
 
 def random_name(ids: IdSource) -> str:
-    """Two words, as docker does, and a number."""
+    """Generate a name from two words, as Docker does, and a number."""
     number = int(ids.new_id(), 36)
     return f"{_LEFT[number % 12]}_{_RIGHT[number // 12 % 12]}_{number // 144 % 10000:04d}"
 
 
 def did_you_mean(word: str, names: Iterable[str]) -> str:
-    """` (did you mean shop_web?)`, for a name that is misspelt, or lacks its stack's; "" where none is like it."""
+    """Return ` (did you mean shop_web?)` for a name that is misspelled or lacks its stack prefix, or "" if none is
+    similar."""
     import difflib
 
     known = list(names)
@@ -55,5 +56,5 @@ def did_you_mean(word: str, names: Iterable[str]) -> str:
 
 
 def part_of(wanted: str, name: str) -> bool:
-    """For filters by name, which are regular expressions."""
+    """Return whether a name filter, which is a regular expression, matches the name."""
     return wanted == name or safe_regex.found(wanted, name)

@@ -36,7 +36,8 @@ def parse_port_range(text: str) -> tuple[int, int] | None:
 
 
 def among(ports: Collection[tuple[int, str]], wanted: str) -> bool:
-    """Whether one of these (number, protocol) is meant by `80`, `80/udp` or `8000-8010/tcp`. Raises Invalid."""
+    """Return whether `80`, `80/udp` or `8000-8010/tcp` matches one of these (number, protocol) pairs. Raises
+    Invalid."""
     span, _, protocol = wanted.partition("/")
     found = parse_port_range(span)
     if found is None:

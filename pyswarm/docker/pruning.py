@@ -1,4 +1,4 @@
-"""Which of the unused objects a `prune` takes, by docker's filters (label, label!, until); pure."""
+"""Selects the unused objects that a `prune` removes, by Docker's filters (label, label!, until). Pure."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from pyswarm.docker.time_parsing import moment
 
 @dataclass(frozen=True, slots=True)
 class Chosen:
-    """Which of the unused objects go: those made before a time, with all `labels` and none of `without`; labels
-    are `key` or `key=value`."""
+    """Selects objects created before a time that have all `labels` and none of `without`. A label is `key` or
+    `key=value`."""
 
     before: float | None = None
     labels: tuple[str, ...] = ()
     without: tuple[str, ...] = ()
 
     def takes(self, labels: Mapping[str, str], created: float) -> bool:
-        """Whether an object with these labels, made at that Unix time, is meant."""
+        """Return whether an object with these labels and this creation time is selected."""
         if self.before is not None and created >= self.before:
             return False
         return all(carries(labels, each) for each in self.labels) and not any(
@@ -29,7 +29,7 @@ class Chosen:
 
 
 def chosen(filters: Iterable[tuple[str, str]], now: float, *, until: bool = True) -> Chosen:
-    """Read the filters. Raises Invalid for others than docker's; `until` where the age of an object counts."""
+    """Parse prune filters. Raises Invalid for filters that Docker does not have. `until` enables the age filter."""
     given = by_key(filters, ("label", "label!", *(("until",) if until else ())))
     return Chosen(
         before=min((moment(value, now) for value in given.get("until", ())), default=None),

@@ -1,8 +1,7 @@
-"""Regular expressions of strangers, as docker's filters by name take them; pure.
+"""Safely matches untrusted regular expressions, as used by Docker's name filters. Pure.
 
-Python's own matcher tries one way after another, which can keep a manager busy for ever. Here each part of an
-expression maps a place in the name to those at which it may end, and is asked once for each place.
-"""
+Python's matcher backtracks, which could keep a manager busy indefinitely. Here each part of an expression maps a
+position in the name to the positions where it can end, and is evaluated once per position."""
 
 from __future__ import annotations
 
@@ -12,16 +11,17 @@ from collections.abc import Callable, Iterable
 from functools import cache, partial
 
 Step = Callable[[int], frozenset[int]]
-"""From a place in the name to those after a part of the expression."""
+"""Maps a position in the name to the positions after one part of the expression."""
 LONGEST = 1000
-"""Characters of an expression that is not plain."""
+"""Maximum length of an expression with repetition, alternation or classes."""
 _TOKEN = re.compile(r"\[\^?\]?(?:\\.|[^\]\\])*\]|\\.|\(\?:|(?:[*+?]|\{\d+(?:,\d*)?\})\??|.", re.DOTALL)
 _REPEAT = re.compile(r"(?:([*+?])|\{(\d+)(,?)(\d*)\})\??")
 _CHOICE = re.compile(r"[*+?{|(\[]")
 
 
 def found(expression: str, name: str) -> bool:
-    """Whether the expression matches somewhere in the name. One that cannot be read matches nothing, as with docker."""
+    """Return whether the expression matches anywhere in the name. As in Docker, an invalid expression matches
+    nothing."""
     try:
         if _CHOICE.search(expression) is None:
             return re.search(expression, name) is not None
@@ -35,7 +35,7 @@ def found(expression: str, name: str) -> bool:
 
 
 class _Reader:
-    """Makes steps in one name of the tokens that it takes. Raises re.error."""
+    """Compiles tokens into steps for one name. Raises re.error."""
 
     def __init__(self, tokens: deque[str], name: str, flags: re.RegexFlag) -> None:
         self._tokens = tokens
@@ -43,7 +43,7 @@ class _Reader:
         self._flags = flags
 
     def choice(self) -> Step:
-        """Up to the end, or a closing bracket."""
+        """Compile alternatives up to the end or a closing parenthesis."""
         ways: list[list[Step]] = [[]]
         while self._tokens and self._tokens[0] != ")":
             token = self._tokens.popleft()
@@ -63,14 +63,14 @@ class _Reader:
         return inner
 
     def _single(self, token: str) -> Step:
-        """A character, a class of them, or an anchor."""
+        """Compile a character, a character class or an anchor."""
         if token.startswith("[") and re.search(r"\A\[\[|--|&&|~~|\|\|", token):
-            raise re.error("sets of sets")  # Python warns of them
+            raise re.error("sets of sets")  # Python warns about these
         pattern = re.compile(token, self._flags)
         return cache(partial(_matched, pattern, self._name))
 
     def _times(self, repeat: re.Match[str]) -> tuple[int, int]:
-        """At least and at most; more often than the name has places makes no difference."""
+        """Return a repetition's minimum and maximum, capped at the number of positions in the name."""
         enough = len(self._name) + 1
         sign, least, comma, most = repeat.groups()
         if sign:

@@ -1,4 +1,4 @@
-"""Times and durations as people and Docker's clients write them; pure."""
+"""Parses times and durations as users and Docker's clients write them. Pure."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def duration(text: str) -> float:
 
 
 def duration_text(nanos: int) -> str:
-    """Nanoseconds as Go's time.Duration prints them: `0s`, `1.5ms`, `1h0m5s`."""
+    """Format nanoseconds as Go's time.Duration does: `0s`, `1.5ms`, `1h0m5s`."""
     sign, nanos = ("-", -nanos) if nanos < 0 else ("", nanos)
     if nanos == 0:
         return "0s"
@@ -40,7 +40,7 @@ def _fraction(nanos: int, unit: int) -> str:
 
 
 def moment(text: str, now: float) -> float:
-    """`42m` (ago), `2026-01-02T15:04:05Z`, `2026-01-02` or Unix seconds, as Unix seconds; 0 for ""."""
+    """Parse `42m` (ago), `2026-01-02T15:04:05Z`, `2026-01-02` or Unix seconds into Unix seconds; "" gives 0."""
     if not text:
         return 0.0
     if re.fullmatch(r"\d+(\.\d+)?", text):
@@ -57,7 +57,7 @@ def moment(text: str, now: float) -> float:
 
 
 def parse_rfc3339(text: str, where: str = "time") -> float:
-    """An RFC 3339 time as Unix seconds; nanosecond digits are accepted. Raises Invalid."""
+    """Parse an RFC 3339 time, with up to nanosecond digits, into Unix seconds. Raises Invalid."""
     head, _, tail = text.partition(".")
     digits = tail[: len(tail) - len(tail.lstrip("0123456789"))]
     zone = tail[len(digits) :]

@@ -1,5 +1,5 @@
-"""Many lines of a log in one message, as their container's monitor has written them: `time stream tag text`, with the
-tag `P` for a piece of a line that goes on. Reading each line is left to who wants to know of it."""
+"""Batches of log lines in the container monitor's format: `time stream tag text`, where the tag `P` marks a partial
+line. Individual lines are parsed only by readers that need them."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from pyswarm.api import LogMessage
 
 @dataclass(slots=True)
 class Moments:
-    """Reads times. Keeps the last second's number, for most lines share it."""
+    """Parses timestamps. Caches the last second, which most lines share."""
 
     _second: bytes = b""
     _zone: bytes = b""
     _number: int = 0
 
     def nanos(self, text: bytes) -> int | None:
-        """Of `2026-01-02T03:04:05.123456789+00:00`, with whatever zone the monitor has; None for what is no time."""
+        """Parse `2026-01-02T03:04:05.123456789+00:00`, in any zone, into Unix nanoseconds. Returns None if it is
+        invalid."""
         second, zone = text[:19], text[29:]
         try:
             if second != self._second or zone != self._zone:
@@ -36,15 +37,15 @@ class Moments:
 
 
 def batch(task_id: str, lines: Sequence[bytes]) -> LogMessage:
-    """A message of a task's lines."""
+    """Pack a task's lines into one message."""
     moments = Moments()
     first = next((n for line in lines if (n := moments.nanos(line.partition(b" ")[0])) is not None), 0)
     return LogMessage(task_id=task_id, nanos=first, lines=b"\n".join(lines))
 
 
 def texts(lines: bytes) -> Iterator[tuple[bytes, str, bytes]]:
-    """(time, stream, data) of each line; data ends with a newline unless the line goes on. What is torn or foreign is
-    left out."""
+    """Yield (time, stream, data) for each line. The data ends with a newline unless the line is partial. Malformed
+    lines are skipped."""
     for line in lines.split(b"\n"):
         fields = line.split(b" ", 3)
         if len(fields) == 4:
@@ -54,7 +55,7 @@ def texts(lines: bytes) -> Iterator[tuple[bytes, str, bytes]]:
 
 
 async def unpacked(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMessage]:
-    """A message for each line."""
+    """Split batches into one message per line."""
     moments = Moments()
     async for message in messages:
         if not message.lines:
@@ -68,7 +69,7 @@ async def unpacked(messages: AsyncIterator[LogMessage]) -> AsyncIterator[LogMess
 
 @dataclass(slots=True)
 class _Run:
-    """A message on its way into a merged stream, from which its first lines may have been taken."""
+    """A batch that is being merged into a stream. Its first lines may already have been taken."""
 
     message: LogMessage
     lines: list[bytes] = field(init=False)
@@ -78,7 +79,7 @@ class _Run:
         self.lines = self.message.lines.split(b"\n") if self.message.lines else []
 
     def taken(self, limit: int | None, moments: Moments) -> LogMessage:
-        """What is not younger than `limit`, but at least a line; all without a limit."""
+        """Take the lines up to the time `limit`, but at least one; without a limit, take all."""
         start, end = self.at, len(self.lines)
         if limit is not None and end:
             end = bisect_right(self.lines, limit, start + 1, key=lambda line: _nanos(line, moments))
@@ -88,7 +89,7 @@ class _Run:
         return replace(self.message, lines=b"\n".join(self.lines[start:end]))
 
     def first(self, moments: Moments) -> int:
-        """The time of the next line."""
+        """Return the time of the next line."""
         return _nanos(self.lines[self.at], moments) if self.at else self.message.nanos
 
 
@@ -97,7 +98,7 @@ def _nanos(line: bytes, moments: Moments) -> int:
 
 
 async def merged(sources: Sequence[AsyncGenerator[LogMessage]]) -> AsyncGenerator[LogMessage]:
-    """Several logs in order of time: messages of many lines are cut where another log's lines come between."""
+    """Merge several logs by time, splitting a batch where another log's lines fall inside it."""
     if len(sources) == 1:
         async with contextlib.aclosing(sources[0]) as messages:
             async for message in messages:
@@ -107,7 +108,7 @@ async def merged(sources: Sequence[AsyncGenerator[LogMessage]]) -> AsyncGenerato
     async with contextlib.AsyncExitStack() as stack:
         for source in sources:
             await stack.enter_async_context(contextlib.aclosing(source))
-        # All are asked at once: one that does not answer holds the others up once, not each in turn.
+        # Query all sources concurrently, so that unresponsive ones cause one delay rather than one each.
         firsts = await asyncio.gather(*(anext(source, None) for source in sources))
         heap = [(m.nanos, index, _Run(m)) for index, m in enumerate(firsts) if m is not None]
         heapq.heapify(heap)

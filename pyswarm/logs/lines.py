@@ -1,4 +1,4 @@
-"""Whose logs are meant by a name, and their lines as people read them."""
+"""Resolves names to the services and tasks whose logs are wanted, and formats log lines for display."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Prefix:
-    """What stands before each line: `web.1.<task>@node    | `, the bars under each other."""
+    """Builds the prefix of each line, `web.1.<task>@node    | `, with the bars aligned."""
 
     def __init__(self, nodes: dict[str, str], resolve: bool, task_ids: bool, full: bool, slots: int) -> None:
         self._nodes = nodes
@@ -39,15 +39,15 @@ class Prefix:
 
 
 def lines(message: LogMessage, prefix: str, timestamps: bool, details: str = "") -> list[bytes]:
-    """The message as lines to write, each with its time and prefix."""
+    """Split a message into output lines, each with its timestamp and prefix."""
     stamp = f"{rfc3339_nanos(message.nanos)} " if timestamps else ""
     head = f"{stamp}{details}{prefix}".encode()
     return [head + line + b"\n" for line in message.data.removesuffix(b"\n").split(b"\n")]
 
 
 async def chosen(client: Client, names: Sequence[str]) -> tuple[list[Service], list[Task]]:
-    """The services and tasks that are meant; a stack's name means its services. Raises Conflict where there are no
-    logs."""
+    """Resolve names to services and tasks; a stack's name stands for its services. Raises Conflict if the log driver is
+    `none`."""
     services: list[Service] = []
     tasks: list[Task] = []
     for name in names:
@@ -68,7 +68,7 @@ def _silent(spec: TaskSpec | None) -> bool:
 
 
 async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:
-    """The service of that name, or else the task. Raises NotFound naming both kinds."""
+    """Find the service with that name, or else the task. Raises NotFound, naming both kinds."""
     try:
         return await client.get(Service, name), None
     except NotFound:
@@ -80,5 +80,5 @@ async def find(client: Client, name: str) -> tuple[Service | None, Task | None]:
 
 
 async def near(client: Client, name: str) -> str:
-    """` (did you mean web?)`, of the services' names; "" where none is like it."""
+    """Return ` (did you mean web?)` if a service has a similar name, and "" otherwise."""
     return did_you_mean(name, [each.spec.name for each in await client.services()])

@@ -1,4 +1,4 @@
-"""How far a log has been told, so that it can be asked for again and each line is told once; pure."""
+"""Tracks how much of a log has been delivered, so that it can be resumed without repeating lines. Pure."""
 
 from __future__ import annotations
 
@@ -10,38 +10,38 @@ from pyswarm.api import LogMessage, LogsRequest
 
 
 class Mark(NamedTuple):
-    """A line of a log. Lines that were written together have one time, so they are counted, too."""
+    """The position of a log line. Lines written together share a timestamp, so they are also numbered."""
 
     nanos: int = 0
     number: int = 0
 
     def next(self, nanos: int) -> Mark:
-        """Of the line that follows, which has this time."""
+        """Return the mark of the following line, given its timestamp."""
         return Mark(nanos, self.number + 1 if nanos == self.nanos else 1)
 
     @property
     def since(self) -> float:
-        """What to ask for so that the line is among the answer: a float has no room for nanoseconds."""
+        """Return a `since` value that includes this line, allowing for a float's lack of nanosecond precision."""
         return max(self.nanos / 1e9 - 1e-6, 0.0)
 
 
 class Position:
-    """In the logs that one request is answered with."""
+    """The position in the logs of one request."""
 
     def __init__(self, request: LogsRequest) -> None:
         self._request = request
         self._told: dict[tuple[str, str], Mark] = {}
-        """By task and stream: the last line."""
+        """The last delivered line, by task and stream."""
         self._repeated = dict(self._told)
         self._lines = Counter[str]()
-        """By task."""
+        """Number of delivered lines, by task."""
         self._first: dict[tuple[str, str], LogMessage] = {}
-        """By task and stream: the first line that was told."""
+        """The first delivered line, by task and stream."""
         self._tails: dict[tuple[str, str], LogMessage] = {}
-        """The same, where all that was told may be the end of one write, or the beginning of one that came later."""
+        """The same, for streams where the delivered lines may be the end of one write or the start of a later one."""
 
     def rest(self) -> LogsRequest:
-        """What to ask for now; of its answer only what `is_new` counts."""
+        """Return the request that resumes the log. Filter its response with `is_new`."""
         if not self._told:
             return self._request
         last: dict[str, int] = {}
@@ -55,7 +55,7 @@ class Position:
         return replace(self._request, since=max(self._request.since, since), tail=-1)
 
     def is_new(self, message: LogMessage) -> bool:
-        """From then on it is told."""
+        """Return whether the message has not been delivered yet, and record it as delivered."""
         if message.warning:
             return True
         key = (message.task_id, message.stream)
@@ -66,15 +66,16 @@ class Position:
             self._repeated[key] = Mark(moment, count - (message.nanos == moment))
             return False
         last = self._told.get(key, Mark())
-        if message.nanos >= last.nanos:  # else the clock was set back
+        if message.nanos >= last.nanos:  # otherwise the clock was set back
             self._told[key] = last.next(message.nanos)
         self._first.setdefault(key, message)
         self._lines[message.task_id] += 1
         return True
 
     def _before_the_tail(self, key: tuple[str, str], message: LogMessage) -> bool:
-        """A tail begins anywhere among the lines of one time, and ends with the last of them: so where these begin with
-        another line than was told first, none of them is new. Lines that are alike cannot be told apart."""
+        """Return whether a repeated line precedes the delivered tail. A tail can start anywhere among lines with one
+        timestamp, and ends with the last of them; so if these start with a different line than was delivered first,
+        none of them is new. Identical lines cannot be distinguished."""
         first = self._tails.get(key)
         if first is None or message.nanos != first.nanos:
             return False

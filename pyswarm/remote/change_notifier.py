@@ -1,4 +1,4 @@
-"""For who looks at the cluster again and again until something is so: the moment for the next look."""
+"""Wakes a caller that polls the cluster for a condition when it is time to check again."""
 
 from __future__ import annotations
 
@@ -10,29 +10,29 @@ from pyswarm.concurrency import Background
 from pyswarm.errors import PyswarmError
 
 SOONEST = 0.05
-"""Seconds from one look to the next, however much changes."""
+"""Minimum seconds between checks, however much changes."""
 LATEST = 1.0
-"""The same where nothing does: time passes, too, and the stream may be broken."""
+"""Maximum seconds between checks, since time also matters and the event stream may be broken."""
 
 
 class ChangeNotifier:
-    """Listens until it is closed."""
+    """Listens for events until it is closed."""
 
     def __init__(self, events: Callable[[], AsyncIterator[object]]) -> None:
-        """Each stream of `events` begins with one: what happened before it is not missed."""
+        """Each stream from `events` must start with an event, so that earlier changes are not missed."""
         self._heard = asyncio.Event()
         self._listening = Background()
         self._listening.start(self._listen(events), "news")
 
     async def _listen(self, events: Callable[[], AsyncIterator[object]]) -> None:
         while True:
-            with suppress(PyswarmError):  # who looks is told the same
+            with suppress(PyswarmError):  # the caller's own poll reports the same error
                 async for _ in events():
                     self._heard.set()
             await asyncio.sleep(LATEST)
 
     async def wait(self) -> None:
-        """Return when something may have changed since this returned last."""
+        """Wait until something may have changed since the previous call returned."""
         with suppress(TimeoutError):
             async with asyncio.timeout(LATEST):
                 await asyncio.sleep(SOONEST)

@@ -1,4 +1,4 @@
-"""The keys with which people leave a terminal, and what runs there, to itself."""
+"""The key sequence with which a user detaches from a terminal and leaves its process running."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ DETACH_KEYS = "ctrl-p,ctrl-q"
 
 
 class Keys:
-    """The keys that detach from a terminal, among what is typed."""
+    """Detects the detach key sequence in typed input."""
 
     def __init__(self, text: str) -> None:
-        """docker's words for them: `ctrl-p,ctrl-q`, `a,b`. Raises Invalid."""
+        """Parse Docker's notation for the keys: `ctrl-p,ctrl-q` or `a,b`. Raises Invalid."""
         self._sequence = bytes(_key(word) for word in text.split(","))
         self._typed = 0
         self.complete = False
-        """Whether they were typed."""
+        """Whether the whole sequence has been typed."""
 
     def passed(self, data: bytes) -> bytes:
-        """What goes on to the command of what was typed: not the keys, nor a beginning of them until it is known
-        to be none."""
+        """Return the input to forward to the command. The sequence is removed, and a partial match is held back until
+        it is ruled out."""
         out = bytearray()
         for byte in data:
             if byte != self._sequence[self._typed]:
@@ -36,7 +36,7 @@ class Keys:
 
 
 def _key(word: str) -> int:
-    """The byte that a key sends."""
+    """Return the byte that a key sends."""
     name = word.strip()
     control = name.removeprefix("ctrl-")
     if name != control and len(control) == 1 and control in "@abcdefghijklmnopqrstuvwxyz[\\]^_":

@@ -1,4 +1,4 @@
-"""Requests to a node's agent (images, volumes, disk use), and which node they go to."""
+"""Sends commands to a node's agent (images, volumes, disk usage) and selects the node."""
 
 from __future__ import annotations
 
@@ -59,21 +59,21 @@ async def ask(
     data: AsyncIterator[bytes] | None = None,
     say: Say = _silent,
 ) -> Any:
-    """What a node's agent answers to a command of `pyswarm.api.node_commands`, or to a verb with its arguments. `node`
-    is a node's id, "" the one of the manager that is asked; `data` follows the request; `say` gets the lines of
-    progress. Raises the error that the agent raised."""
+    """Send a command of `pyswarm.api.node_commands`, or a verb with arguments, to a node's agent and return the result.
+    `node` is a node id, or "" for the connected manager's node. `data` is streamed after the request, and `say`
+    receives progress lines. Raises the agent's error."""
     async with aclosing(_replies(client, _command(node, verb, args, eof=data is None), data)) as replies:
         async for reply in replies:
             if reply.kind == "progress":
                 say(reply.text)
             elif reply.kind == "result":
                 return json.loads(reply.text)
-    raise AssertionError("there is a result, or an error")
+    raise AssertionError("every reply stream ends with a result or an error")
 
 
 async def removal(client: Client, tasks: Iterable[Task]) -> None:
-    """Returns when nothing is left of tasks that the managers have removed: what their containers used can go, too.
-    Not for nodes that do not answer."""
+    """Wait until the nodes have cleaned up these removed tasks, so that their images and volumes can be removed.
+    Unreachable nodes are skipped."""
     by_node: dict[str, list[str]] = {}
     for task in tasks:
         by_node.setdefault(task.node_id, []).append(task.id)
@@ -86,7 +86,7 @@ async def removal(client: Client, tasks: Iterable[Task]) -> None:
 
 
 async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> AsyncGenerator[bytes]:
-    """The data that a node's agent answers with. Raises the error that the agent raised."""
+    """Stream the data that a node's agent responds with. Raises the agent's error."""
     async with aclosing(_data(client, _command(node, asked))) as data:
         async for piece in data:
             yield piece
@@ -95,7 +95,7 @@ async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> 
 async def receive(
     client: Client, verb: str, args: dict[str, Any], write: Callable[[bytes], object], *, node: str = ""
 ) -> None:
-    """Write the data that a node's agent answers with, piece by piece. Raises the error that the agent raised."""
+    """Pass each chunk of the data that a node's agent responds with to `write`. Raises the agent's error."""
     async with aclosing(_data(client, _command(node, verb, args))) as data:
         async for piece in data:
             write(piece)
@@ -119,7 +119,7 @@ def _command(
 async def _replies(
     client: Client, command: NodeCommand, data: AsyncIterator[bytes] | None = None
 ) -> AsyncGenerator[NodeReply]:
-    """Up to the result. Raises the error that came in its place."""
+    """Yield the replies up to and including the result. Raises the agent's error if one comes instead."""
 
     async def inputs() -> AsyncIterator[NodeCommand]:
         yield command
@@ -135,27 +135,27 @@ async def _replies(
             yield reply
             if reply.kind == "result":
                 return
-    raise Unavailable(f"the node's agent ended without an answer to {command.verb}")
+    raise Unavailable(f"the node's agent closed the stream without responding to {command.verb}")
 
 
 def packed(container: Task) -> str:
-    """A container made by hand, as the argument of a command: its next run, called by the container's id."""
+    """Encode a standalone container as a command argument: a task for its next run, with the container's id."""
     return base64.b64encode(wire.to_bytes(container)).decode()
 
 
 def unpacked(text: str) -> Task:
-    """The counterpart of `packed`. Raises Invalid."""
+    """Decode the output of `packed`. Raises Invalid."""
     try:
         return wire.from_bytes(Task, base64.b64decode(text))
     except (ValueError, DecodeError):
-        raise Invalid("container: this is no task") from None
+        raise Invalid("container: not a valid encoded task") from None
 
 
 async def chosen(client: Client, name: str) -> str:
-    """The id of the node called `name`; "" for the manager's own when no name is given."""
+    """Return the id of the node called `name`, or "" (the manager's own node) if no name is given."""
     return (await client.get(Node, name)).id if name else ""
 
 
 async def ready(client: Client) -> list[Node]:
-    """All nodes that answer."""
+    """Return all nodes that are ready."""
     return [node for node in await client.nodes() if node.status.state == NodeState.READY]

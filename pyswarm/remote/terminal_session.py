@@ -1,4 +1,4 @@
-"""A person at a process of a container: what they type, what it says, and the size of the terminal between them."""
+"""Connects a user to a process in a container: input, output and terminal size."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ from pyswarm.status.container_state import state
 
 
 class TerminalUser(Protocol):
-    """Who is joined to a process."""
+    """The user's side of a session with a process."""
 
     async def write(self, stream: str, data: bytes) -> None: ...
 
     async def read(self) -> bytes:
-        """What was typed; b"" at its end."""
+        """Return the next input, or b"" at its end."""
         ...
 
 
 class Session:
-    """What joins the two."""
+    """A session between a user and a process."""
 
     def __init__(self) -> None:
         self._inputs: asyncio.Queue[ExecInputMessage] = asyncio.Queue(64)
@@ -36,7 +36,7 @@ class Session:
         self._begun = False
 
     async def resize(self, rows: int, cols: int) -> None:
-        """A new size; before the process is there, the one that it starts with."""
+        """Resize the terminal. Before the process starts, this sets its initial size."""
         self._size = (rows, cols)
         if self._begun:
             await self._inputs.put(ExecInputMessage(kind="resize", data=f"{rows}x{cols}".encode()))
@@ -44,8 +44,8 @@ class Session:
     async def talk(
         self, manager: Client, start: ExecStart, connection: TerminalUser, keys: Keys | None
     ) -> int:
-        """Join the connection to what `start` asks for, until that ends; its exit code. When the `keys` are typed the
-        process is left to itself, and the code is 0."""
+        """Connect the user to the process that `start` describes, and return its exit code. Typing the `keys` detaches,
+        leaves the process running and returns 0."""
         feeding = [self._feed(connection, keys)] if start.stdin else []
         try:
             async with run_concurrently(*feeding), aclosing(manager.exec(self._messages(start))) as messages:
@@ -77,8 +77,8 @@ class Session:
 
 
 async def running_task(client: Client, name: str) -> Task:
-    """The task by id or name, or the first one of a service, whose container runs, be it healthy yet or not. Raises
-    NotFound, Conflict."""
+    """Find a task by id or name, or a service's first task, whose container is running, healthy or not. Raises NotFound
+    or Conflict."""
     try:
         task = await client.get(Task, name)
     except NotFound:

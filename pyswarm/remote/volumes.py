@@ -1,4 +1,4 @@
-"""The copies that nodes have of named volumes, as their agents tell."""
+"""Queries the nodes' agents for their copies of named volumes."""
 
 from __future__ import annotations
 
@@ -19,27 +19,27 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 AT_ONCE = 32
-"""Nodes that are asked at a time."""
+"""Number of nodes queried concurrently."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Copy:
-    """What one node has of a volume."""
+    """One node's copy of a volume."""
 
     volume: str
     node: Node
     size: int | None = None
-    """Bytes on its disk; None where that is not known (yet)."""
+    """Bytes on disk, or None if not yet known."""
     writer: str = ""
-    """The task that had it last to write to: `shop_db.1`."""
+    """The last task that had it mounted for writing, such as `shop_db.1`."""
     written_at: float = 0.0
     copied_at: float = 0.0
-    """The moment that it is of, if it is a mere copy of what another node has."""
+    """For a replica of another node's data, the point in time that it reflects."""
     open: bool = False
-    """Whether the writer has it still."""
+    """Whether the writer still has it mounted."""
 
     def use(self, volume: Volume) -> str:
-        """What it is to the volume, in a word or three; "" where it is what tasks find."""
+        """Return a short label for this copy's role, or "" if it is the copy that tasks use."""
         if self.node.status.state != NodeState.READY:
             return "does not answer"
         if volume.node_id in ("", self.node.id):
@@ -51,14 +51,14 @@ class Copy:
 
 
 async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Copy]:
-    """The copies of these volumes, or of all with a name, on the nodes that answer; by volume and node."""
+    """Return the copies of these volumes (or of all named volumes) on reachable nodes, sorted by volume and node."""
     turns = asyncio.Semaphore(AT_ONCE)
 
     async def of(node: Node) -> Sequence[Copy]:
         async with turns:
             try:
                 rows = await node_client.ask(client, VolumeCopies(names=tuple(sorted(names))), node=node.id)
-            except PyswarmError:  # it is older, or has just gone
+            except PyswarmError:  # the node is older, or has just gone down
                 return ()
         return [copy_from_row(node, row) for row in rows]
 
@@ -67,7 +67,7 @@ async def copies_of(client: Client, names: Collection[str] = ()) -> Sequence[Cop
 
 
 async def all_copies(client: Client, volumes: Sequence[Volume]) -> Sequence[Copy]:
-    """What the nodes tell, and the homes that do not answer."""
+    """Return the copies that nodes report, plus an entry for each unreachable home node."""
     if not volumes:
         return ()
     copies = await copies_of(client, [each.spec.name for each in volumes])
@@ -89,8 +89,8 @@ def copy_from_row(node: Node, row: Mapping[str, Any]) -> Copy:
 
 
 async def arrived(client: Client, volume: Volume, say: Callable[[str], object] = str) -> None:
-    """Wait for the move or restore that the volume has just begun, and `say` each phase. Raises Conflict when that has
-    come to nothing, or something else has taken its place."""
+    """Wait for the volume's current move or restore, and report each phase to `say`. Raises Conflict if it fails or is
+    superseded."""
     asked, now, phase = volume.move, volume, ""
     if asked is None:
         return

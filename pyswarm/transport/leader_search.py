@@ -1,8 +1,7 @@
-"""How a node finds the leading manager: among those that it knows of, and where one of them points; pure.
+"""Finds the leader among the managers that a node knows, following their redirects. Pure.
 
-What a node knows is as old as its last session. The leader may have become a manager since, and only it tells nodes
-who the managers are.
-"""
+A node's list of managers dates from its last session. The leader may have become a manager since, and only the leader
+tells nodes who the managers are."""
 
 from __future__ import annotations
 
@@ -13,16 +12,16 @@ from collections.abc import Iterable, Iterator
 from pyswarm.errors import PyswarmError, Unavailable
 
 _POINTER = re.compile(r"manager (\S+) leads: turn to it")
-"""Part of the protocol: managers of every release say it in these words."""
+"""Part of the protocol: managers of every release redirect with exactly this text."""
 
 
 def turn_to(address: str) -> Unavailable:
-    """What a manager that does not lead answers a node; `address` is host:port of the leader's API."""
+    """Return the error with which a non-leader redirects a node. `address` is the host:port of the leader's API."""
     return Unavailable(f"manager {address} leads: turn to it")
 
 
 class LeaderSearch:
-    """One round over the managers' addresses, each at most once until one has taken the node."""
+    """Iterates over the managers' addresses, trying each at most once until one accepts the node."""
 
     def __init__(self, known: Iterable[str]) -> None:
         self._waiting = deque(known)
@@ -35,10 +34,10 @@ class LeaderSearch:
                 yield address
 
     def lost(self, leader: str, known: Iterable[str]) -> None:
-        """A session with the leader has ended: go on with all others that are known now."""
+        """Continue with all other currently known managers after a session with the leader has ended."""
         self._waiting, self._tried = deque(known), {leader}
 
     def refused(self, error: PyswarmError) -> None:
-        """Take a manager's answer: the leader that it names comes next."""
+        """Handle a manager's refusal. If it names the leader, that address is tried next."""
         if pointer := _POINTER.fullmatch(str(error)):
             self._waiting.appendleft(pointer[1])

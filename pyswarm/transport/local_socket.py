@@ -1,9 +1,7 @@
-"""The managers' local socket: lets in root and the socket group by peer credentials, and hands the bytes on.
+"""The managers' local socket, which admits root and the socket group by peer credentials and proxies their connections.
 
-gRPC does not show who is at the other end of a unix socket, the kernel does (SO_PEERCRED). So people connect
-here; whoever may passes through to gRPC's own socket, which only root can reach, on a connection whose own name says
-whose it is.
-"""
+gRPC does not expose the peer of a Unix socket, but the kernel does (SO_PEERCRED). Users therefore connect here, and
+admitted ones are forwarded to gRPC's own root-only socket, over a connection whose name identifies them."""
 
 from __future__ import annotations
 
@@ -30,7 +28,7 @@ _CREDENTIALS = struct.Struct("3i")
 _SO_PEERGROUPS = 59
 """Linux 4.13; not in Python's socket module."""
 _LARGEST_OPTION = 1024
-"""Bytes that Python's getsockopt reads at most."""
+"""The largest option, in bytes, that Python's getsockopt can read."""
 
 
 class LocalSocket:
@@ -81,8 +79,8 @@ class LocalSocket:
 
 
 async def _connected(inner: Path, uid: int) -> socket.socket:
-    """A connection to gRPC's socket with a name by which `account` knows the user. It is an abstract one, which leaves
-    nothing behind."""
+    """Connect to gRPC's socket from an address by which `account` identifies the user. The address is abstract, so it
+    leaves no file behind."""
     connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         connection.setblocking(False)
@@ -98,14 +96,14 @@ _NAMED = re.compile(r"unix-abstract:pyswarm-(\d+)-[0-9a-f]{32}")
 
 
 def account(peer: str) -> str:
-    """The user of this machine whose call has come through a `LocalSocket`, by what gRPC calls the other end; "" for a
-    process that has connected to gRPC's own socket."""
+    """Return the local user whose call came through a `LocalSocket`, given gRPC's peer name. Returns "" for a process
+    that connected to gRPC's socket directly."""
     found = _NAMED.fullmatch(peer)
     return account_of(int(found[1])) if found else ""
 
 
 def account_of(uid: int) -> str:
-    """The name of a user of this machine."""
+    """Return the name of a local user."""
     try:
         return pwd.getpwuid(uid).pw_name
     except KeyError:
@@ -113,7 +111,7 @@ def account_of(uid: int) -> str:
 
 
 def listen(path: Path, group: int | None) -> socket.socket:
-    """A socket there for root and the group, which may pass through its directory, and sees nothing else there."""
+    """Listen on a socket for root and the group. The group can traverse its directory but not list it."""
     path.unlink(missing_ok=True)
     if group is not None:
         os.chown(path.parent, 0, group)
@@ -128,7 +126,7 @@ def listen(path: Path, group: int | None) -> socket.socket:
 
 
 def lets_in(connection: socket.socket, group: int | None) -> bool:
-    """Whether root or a member of the group has connected."""
+    """Return whether the peer is root or a member of the group."""
     pid, uid, gid = peer_credentials(connection)
     if uid == 0 or (group is not None and group in {gid, *peer_groups(connection)}):
         return True
@@ -137,7 +135,7 @@ def lets_in(connection: socket.socket, group: int | None) -> bool:
 
 
 def gid_of(name: str) -> int | None:
-    """The id of a group of this machine; None where there is none of that name."""
+    """Return the id of a local group, or None if it does not exist."""
     try:
         return grp.getgrnam(name).gr_gid
     except KeyError:
@@ -145,15 +143,15 @@ def gid_of(name: str) -> int | None:
 
 
 def peer_credentials(connection: socket.socket) -> tuple[int, int, int]:
-    """pid, uid and gid of the process at the other end of a unix socket."""
+    """Return the pid, uid and gid of a Unix socket's peer."""
     raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     pid, uid, gid = _CREDENTIALS.unpack(raw)
     return pid, uid, gid
 
 
 def peer_groups(connection: socket.socket) -> tuple[int, ...]:
-    """The groups of that process besides its own, as they were when it connected: by its number, another process
-    might be meant by now. More than Python can ask for (256) count as none."""
+    """Return the peer's supplementary groups as of connection time; its pid might belong to another process by now.
+    More groups than Python can request (256) count as none."""
     try:
         raw = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _LARGEST_OPTION)
     except OSError as error:

@@ -1,9 +1,8 @@
-"""What all dataclasses of the contract share: they keep what a newer version has written and they do not know.
+"""The base of all dataclasses in the contract, which preserve unknown fields written by a newer version.
 
-While managers are upgraded one after the other, an older one may lead, and write objects anew in which a newer one, or
-a newer command line, has used fields that it does not know. Dropped, they would be lost for all; kept beside the known
-ones (`pyswarm.transport.wire`), they outlast every copy with `dataclasses.replace`.
-"""
+During a rolling upgrade an older manager may lead, and rewrite objects in which a newer manager or client has set
+fields that it does not know. Dropping them would lose them for everyone, so they are kept next to the known fields
+(`pyswarm.transport.wire`) and survive every `dataclasses.replace`."""
 
 from __future__ import annotations
 
@@ -21,15 +20,14 @@ else:
     _Class = TypeVar("_Class", bound=type)
 
     def dataclass(*, frozen: bool, slots: bool, kw_only: bool) -> Callable[[_Class], _Class]:
-        """`dataclasses.dataclass` for messages, of which every command imports two hundred and uses ten: what a class
-        needs to make an object, or to tell its fields, is worked out when that is first asked of it. What is the same
-        for all stands in `Message`."""
-        assert frozen and slots and kw_only, "messages are values that are made by keyword"
+        """A lazy `dataclasses.dataclass` for messages, of which every command imports two hundred and uses ten. A
+        class's constructor and field list are generated on first use; the shared parts are in `Message`."""
+        assert frozen and slots and kw_only, "messages are frozen, slotted and keyword-only"
         return _with_slots
 
 
-def _with_slots(cls: Any) -> Any:  # Any: a class, and the one that takes its place
-    """The class anew, since slots cannot be added to one that is there."""
+def _with_slots(cls: Any) -> Any:  # Any: a class and its replacement
+    """Recreate the class with slots, which cannot be added to an existing class."""
     known = frozenset(name for base in cls.__mro__[1:] for name in _DEFAULTS.get(base, ()))
     names = [name for name, hint in inspect.get_annotations(cls).items() if "ClassVar" not in hint]
     defaults = {name: cls.__dict__.get(name, dataclasses.MISSING) for name in names}
@@ -52,20 +50,20 @@ def _with_slots(cls: Any) -> Any:  # Any: a class, and the one that takes its pl
 _PLAIN: Any = dataclasses.dataclass(init=False, repr=False, eq=False)(
     type("Plain", (), {"__doc__": "Plain."})
 )
-"""A dataclass of the same kind: dataclasses looks at its parameters where a class inherits from a message."""
+"""A plain dataclass whose parameters `dataclasses` inspects when a class inherits from a message."""
 _DEFAULTS: dict[type, Mapping[str, Any]] = {}
-"""The fields that each class has added, each with what its class says after the `=`."""
+"""The fields that each class adds, with their declared defaults."""
 
 
 class _Fields:
-    """`__dataclass_fields__` of a class, which whoever asks for it first has `dataclasses` find out."""
+    """A descriptor that computes a class's `__dataclass_fields__` on first access."""
 
     def __init__(self, written: type) -> None:
-        """`written`: the class as it stands in its module."""
+        """`written` is the class as defined in its module."""
         self._written = written
 
-    def __get__(self, instance: object, owner: Any) -> Any:  # Any: a class, and what dataclasses knows of it
-        if self._written.__doc__ is None:  # dataclasses would write the whole signature there, at a cost
+    def __get__(self, instance: object, owner: Any) -> Any:  # Any: a class and its dataclass fields
+        if self._written.__doc__ is None:  # otherwise dataclasses generates a slow signature docstring
             self._written.__doc__ = self._written.__name__
         found = dataclasses.dataclass(init=False, repr=False, eq=False, kw_only=True)(self._written)
         fields = cast("Any", found).__dataclass_fields__
@@ -76,7 +74,7 @@ class _Fields:
 
 
 def _first_of_its_class(self: Any, **values: Any) -> None:
-    """The `__init__` of a class that has made no object yet."""
+    """Serve as `__init__` until the class's first instance is created, then install the real methods."""
     cls = type(self)
     for name, method in _methods(cls).items():
         setattr(cls, name, method)
@@ -84,8 +82,8 @@ def _first_of_its_class(self: Any, **values: Any) -> None:
 
 
 def _methods(cls: type) -> dict[str, Any]:
-    """`__init__`, `__eq__` and `__hash__` as dataclasses write them for a frozen class, without its look at each field,
-    which takes longer than all the rest."""
+    """Generate `__init__`, `__eq__` and `__hash__` as dataclasses does for a frozen class, but without its slow
+    per-field inspection."""
     names: dict[str, Any] = {"_set": object.__setattr__, "_absent": object()}
     parameters: list[str] = []
     values: list[str] = []
@@ -121,12 +119,12 @@ def _methods(cls: type) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
-    """The base of specs, objects and requests."""
+    """The base class of specs, objects and requests."""
 
     unknown: bytes = field(default=b"", repr=False)
-    """Fields of a newer version, as protobuf wrote them."""
+    """Fields of a newer version, in protobuf's encoding."""
 
-    if not TYPE_CHECKING:  # where `dataclass` is the standard library's, which writes these itself
+    if not TYPE_CHECKING:  # type checkers see the standard `dataclass`, which generates these
 
         def __repr__(self) -> str:
             shown = ", ".join(
@@ -150,5 +148,5 @@ def _made_of(cls: Callable[..., Any], values: dict[str, Any]) -> Any:  # Any: an
 
 
 def own_fields(cls: Any) -> tuple[dataclasses.Field[Any], ...]:  # Any: whatever dataclasses.fields takes
-    """The fields of a dataclass, or of an instance, but for `unknown`."""
+    """Return the fields of a dataclass or an instance, except `unknown`."""
     return tuple(each for each in dataclasses.fields(cls) if each.name != _UNKNOWN)

@@ -1,10 +1,10 @@
-"""The cluster's public key infrastructure: root CA, node certificates, requests, join tokens, identities.
+"""The cluster's public key infrastructure: the root CA, node certificates, requests, join tokens and identities.
 
-A certificate's subject says who its owner is, as in Swarm: CN the node's id, OU the role (`swarm-manager`,
-`swarm-worker`, `swarm-client` for an administrator's command line, `swarm-user` for one of somebody whom the cluster's
-record knows, whose id is the CN then), O the cluster's id. Keys are ECDSA P-256.
-Nothing here reads the clock: the caller says what time it is.
-"""
+As in Swarm, a certificate's subject identifies its owner. CN is the node's id and O the cluster's id. OU is the role:
+`swarm-manager`, `swarm-worker`, `swarm-client` for an administrator's command line, or `swarm-user` for a named user's,
+whose id is then the CN. Keys are ECDSA P-256.
+
+Nothing here reads the clock; the caller passes the time."""
 
 from __future__ import annotations
 
@@ -32,22 +32,22 @@ from pyswarm.errors import Invalid, PermissionDenied
 Role = Literal["worker", "manager", "client", "user"]
 
 ROOT_LIFE = 20 * 365 * 86_400.0
-"""Seconds."""
+"""Lifetime of a generated root, in seconds."""
 LEAST_ROOT_LIFE = 365 * 86_400.0
-"""What a root that somebody brings has to have before it (SwarmKit's)."""
+"""Minimum remaining lifetime of a root that a user supplies, as in SwarmKit."""
 NODE_LIFE = 90 * 86_400.0
 MIN_NODE_LIFE = 3600.0
 LEAST_BACKDATE, BACKDATE = 3600.0, 86_400.0
-"""Seconds in the past at which certificates begin, for the clocks of a cluster's machines differ. A machine that takes
-its local time for UTC when it boots is up to 14 hours ahead, until its clock is set."""
+"""Seconds by which certificates are backdated, to allow for clock skew. A machine that boots with its local time taken
+as UTC is up to 14 hours ahead until its clock is set."""
 RENEW_FROM, RENEW_TO = 0.5, 0.8
-"""A certificate is renewed at a random point between these parts of its life."""
+"""A certificate is renewed at a random point between these fractions of its lifetime."""
 
 MANAGER_NAME = "swarm-manager"
 """The DNS name that every manager's certificate carries and every client of a manager expects."""
 WORKER_NAME = "swarm-worker"
 ETCD_NAME = "pyswarm-etcd"
-"""In the certificates of managers alone: etcd refuses clients and peers without it."""
+"""A name only in managers' certificates. etcd refuses clients and peers without it."""
 
 _UNITS: Mapping[Role, str] = {
     "manager": "swarm-manager",
@@ -56,7 +56,7 @@ _UNITS: Mapping[Role, str] = {
     "user": "swarm-user",
 }
 PEOPLE: frozenset[Role] = frozenset({"client", "user"})
-"""Whose certificates are for the command line, and never serve."""
+"""The roles whose certificates are for the command line, and are never used by a server."""
 _ROLES: Mapping[str, Role] = {unit: role for role, unit in _UNITS.items()}
 _TOKEN_PREFIX = "SWMTKN"
 _TOKEN_VERSION = "1"
@@ -71,14 +71,14 @@ _SECRET_LENGTH = 25
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
-    """A certificate (PEM; after it any intermediates) and its private key (PEM, PKCS #8, not encrypted)."""
+    """A certificate (PEM, followed by any intermediates) and its private key (PEM, PKCS #8, unencrypted)."""
 
     cert: bytes
     key: bytes
 
 
 def new_key() -> bytes:
-    """A fresh private key, PEM."""
+    """Generate a private key in PEM."""
     return _key_pem(ec.generate_private_key(ec.SECP256R1()))
 
 
@@ -99,7 +99,7 @@ def _load_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
 
 
 def load_certificates(pem: bytes | str) -> list[x509.Certificate]:
-    """All certificates in a PEM text. Raises Invalid if there is none."""
+    """Parse all certificates in a PEM text. Raises Invalid if there is none."""
     try:
         return x509.load_pem_x509_certificates(pem.encode() if isinstance(pem, str) else pem)
     except ValueError as error:
@@ -115,7 +115,8 @@ def _time(seconds: float) -> datetime:
 
 
 def _beginning(now: float, life: float) -> datetime:
-    """Of a certificate that is made now. One for a short life begins later, or it would be due for renewal at once."""
+    """Return the start of a new certificate's validity. A short-lived one is backdated less, or it would be due for
+    renewal immediately."""
     return _time(now - min(BACKDATE, max(LEAST_BACKDATE, life / 10)))
 
 
@@ -129,7 +130,7 @@ def _subject(common_name: str, unit: str = "", organization: str = "") -> x509.N
 
 
 def create_root(now: float, name: str = "swarm-ca", life: float = ROOT_LIFE) -> KeyPair:
-    """A self-signed root that may sign end certificates and, for a rotation, one other root."""
+    """Create a self-signed root that can sign end-entity certificates and, for a rotation, one other root."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = _subject(name)
     builder = _authority(subject, subject, key.public_key(), now, life, path_length=1)
@@ -145,7 +146,7 @@ def _authority(
     path_length: int,
     key_id: bytes = b"",
 ) -> x509.CertificateBuilder:
-    """`key_id` is the name of the key where it has one already."""
+    """Start building a CA certificate. `key_id` is the key's identifier, if it already has one."""
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
@@ -166,15 +167,15 @@ def _authority(
 
 
 def cross_sign(new_root: bytes, old: KeyPair, now: float) -> bytes:
-    """The new root's key, certified by the old root (PEM): during a rotation nodes that trust only the old
-    one accept what the new one signs, as long as this is sent along as an intermediate. Raises Invalid where the
-    old root may sign no other CA."""
+    """Return a certificate (PEM) for the new root's key, signed by the old root. Sent as an intermediate during a
+    rotation, it makes nodes that trust only the old root accept the new one's certificates. Raises Invalid if the old
+    root cannot sign another CA."""
     target = load_certificates(new_root)[0]
     issuer = load_certificates(old.cert)[0]
     if not _vouches(issuer):
         raise Invalid(
-            "the present root CA may sign node certificates alone (its path length is 0), so that it cannot vouch for "
-            "another root: back up the cluster and start a new one with `pyswarm init`"
+            "the current root CA can sign only node certificates (its path length is 0), so it cannot "
+            "cross-sign another root: back up the cluster and create a new one with `pyswarm init`"
         )
     public = target.public_key()
     if not isinstance(public, ec.EllipticCurvePublicKey):
@@ -191,7 +192,7 @@ def _authority_key_id(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
 
 
 def _subject_key_id(certificate: x509.Certificate) -> bytes:
-    """As the certificate says, or made from its key as RFC 5280 (4.2.1.2) recommends."""
+    """Return the certificate's subject key id, or derive one from its key as RFC 5280 (4.2.1.2) recommends."""
     try:
         return certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value.digest
     except x509.ExtensionNotFound:
@@ -202,20 +203,20 @@ def _subject_key_id(certificate: x509.Certificate) -> bytes:
 
 
 def _vouches(root: x509.Certificate) -> bool:
-    """Whether a root may sign another CA's certificate."""
+    """Return whether a root can sign another CA's certificate."""
     length = root.extensions.get_extension_for_class(x509.BasicConstraints).value.path_length
     return length is None or length > 0
 
 
 @lru_cache(16)
 def key_id(root: bytes | str) -> str:
-    """The name (hexadecimal) under which certificates refer to the key of a root that signed them."""
+    """Return the key id (hexadecimal) by which certificates refer to this root as their issuer."""
     return _subject_key_id(load_certificates(root)[0]).hex()
 
 
 def issuer_id(certificate: bytes | str, trust: bytes | str) -> str:
-    """The `key_id` of the CA that signed a certificate (PEM): as it says itself, or that of the trusted root which
-    did; "" where neither is known."""
+    """Return the `key_id` of the CA that signed a certificate (PEM): the one that it states, else that of the trusted
+    root that signed it, else ""."""
     leaf = load_certificates(certificate)[0]
     with contextlib.suppress(x509.ExtensionNotFound):
         said = leaf.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
@@ -227,46 +228,50 @@ def issuer_id(certificate: bytes | str, trust: bytes | str) -> str:
 
 @lru_cache(256)
 def trusts(bundle: str, root: str) -> bool:
-    """Whether a root (PEM) is one of those in a bundle."""
+    """Return whether a bundle contains this root (PEM)."""
     if not bundle:
         return False
     return load_certificates(root)[0] in load_certificates(bundle)
 
 
 def root_digest(root: bytes | str) -> str:
-    """`sha256:` and the digest (hexadecimal) of a root, as docker shows it."""
+    """Return a root's digest as Docker shows it: `sha256:` and the hexadecimal hash."""
     return f"sha256:{load_certificates(root)[0].fingerprint(hashes.SHA256()).hex()}"
 
 
 def check_root(root: KeyPair, now: float) -> None:
-    """Whether a CA that a user brought can serve. Raises Invalid with the reason."""
+    """Check that a user-supplied CA is usable. Raises Invalid with the reason."""
     check_root_certificate(root.cert, now)
     if load_certificates(root.cert)[0].public_key() != _load_key(root.key).public_key():
         raise Invalid("the CA's certificate and key do not belong together")
 
 
 def check_root_certificate(root: bytes | str, now: float) -> None:
-    """Whether the certificate of a CA can be the root that nodes trust. Raises Invalid with the reason."""
+    """Check that a CA certificate can be the nodes' trusted root. Raises Invalid with the reason."""
     certificates = load_certificates(root)
     if len(certificates) > 1:
-        raise Invalid("the file has several certificates: name the root alone")
+        raise Invalid("the file has several certificates: supply only the root")
     certificate = certificates[0]
     _check_authority(certificate)
     if not _signed_by(certificate, certificate):
-        raise Invalid("the CA's certificate is not signed by its own key: name the root, not a CA below it")
+        raise Invalid(
+            "the CA's certificate is not signed by its own key: supply the root, not an intermediate CA"
+        )
     begin, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     if end <= _time(now):
-        raise Invalid(f"the CA's certificate ended on {end:%Y-%m-%d}")
+        raise Invalid(f"the CA's certificate expired on {end:%Y-%m-%d}")
     if begin > _time(now):
         raise Invalid(f"the CA's certificate is not valid before {begin:%Y-%m-%d %H:%M} UTC")
     if end < _time(now + LEAST_ROOT_LIFE):
         raise Invalid(
-            f"the CA's certificate ends on {end:%Y-%m-%d}, and the cluster with it: it needs a year at least"
+            f"the CA's certificate expires on {end:%Y-%m-%d}, which would stop the cluster: it must be "
+            "valid for at least a year"
         )
 
 
 def _check_authority(certificate: x509.Certificate) -> None:
-    """What TLS libraries demand of who signs certificates of nodes: they refuse all that others have signed."""
+    """Check what TLS libraries require of a CA that signs node certificates; otherwise they reject those
+    certificates."""
     extensions = _extensions(certificate)
     constraints = extensions.get(x509.BasicConstraints)
     if not isinstance(constraints, x509.BasicConstraints) or not constraints.ca:
@@ -284,13 +289,15 @@ def _check_authority(certificate: x509.Certificate) -> None:
     if isinstance(purposes, x509.ExtendedKeyUsage) and not (
         needed <= set(purposes) or ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in purposes
     ):
-        raise Invalid("the CA may not sign for servers and clients: its extendedKeyUsage names others alone")
+        raise Invalid(
+            "the CA may not sign for servers and clients: its extendedKeyUsage lists only other purposes"
+        )
     if certificate.serial_number <= 0 or not list(certificate.subject):
-        raise Invalid("the CA's certificate has no subject, or a serial number that is none")
+        raise Invalid("the CA's certificate has no subject, or an invalid serial number")
 
 
 def _extensions(certificate: x509.Certificate) -> Mapping[type, x509.ExtensionType]:
-    """By their classes. Raises Invalid for a certificate whose extensions cannot be read."""
+    """Return a certificate's extensions by class. Raises Invalid if they cannot be parsed."""
     try:
         return {type(extension.value): extension.value for extension in certificate.extensions}
     except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType) as error:
@@ -298,7 +305,7 @@ def _extensions(certificate: x509.Certificate) -> Mapping[type, x509.ExtensionTy
 
 
 def same_key(left: bytes | str, right: bytes | str) -> bool:
-    """Whether two roots have one key, or one name for their keys: nobody could tell which of them has signed."""
+    """Return whether two roots share a key or a key id, which would make their signatures indistinguishable."""
     one, other = load_certificates(left)[0], load_certificates(right)[0]
     return one.public_key() == other.public_key() or _subject_key_id(one) == _subject_key_id(other)
 
@@ -307,13 +314,13 @@ def same_key(left: bytes | str, right: bytes | str) -> bool:
 
 
 def create_request(key: bytes, common_name: str = "") -> bytes:
-    """A certificate request (PEM) for the key. The signer decides on the subject, whatever is asked for."""
+    """Create a certificate request (PEM) for the key. The signer chooses the subject, whatever is requested."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(_subject(common_name or "new-node"))
     return builder.sign(_load_key(key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
 def check_request(pem: bytes) -> ec.EllipticCurvePublicKey:
-    """The public key of a request that proves possession of the private one. Raises Invalid."""
+    """Return a request's public key, after checking that it proves possession of the private key. Raises Invalid."""
     try:
         request = x509.load_pem_x509_csr(pem)
     except ValueError as error:
@@ -322,13 +329,13 @@ def check_request(pem: bytes) -> ec.EllipticCurvePublicKey:
     if not isinstance(public, ec.EllipticCurvePublicKey) or not isinstance(public.curve, ec.SECP256R1):
         raise Invalid("the certificate request's key must be ECDSA P-256")
     if not request.is_signature_valid:
-        raise Invalid("the certificate request's signature does not fit its key")
+        raise Invalid("the certificate request's signature does not match its key")
     return public
 
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """Whom a certificate is for."""
+    """The owner of a certificate."""
 
     node_id: str
     role: Role
@@ -340,8 +347,8 @@ class Subject:
 def sign(
     root: KeyPair, request: bytes, subject: Subject, now: float, life: float = NODE_LIFE, chain: bytes = b""
 ) -> bytes:
-    """A certificate (PEM) for the request, valid until `now + life` (at least an hour, and never longer than the
-    CA). `chain` (a cross-signed root) is put after it."""
+    """Sign a request and return the certificate (PEM), valid until `now + life` (at least an hour, and never beyond the
+    CA). `chain`, a cross-signed root, is appended."""
     public = check_request(request)
     issuer = load_certificates(root.cert)[0]
     life = max(life, MIN_NODE_LIFE)
@@ -385,7 +392,8 @@ def _purposes(role: Role) -> x509.ExtendedKeyUsage:
 
 
 def _names(subject: Subject) -> list[x509.GeneralName]:
-    """A manager's names and addresses; the others are clients that nobody looks up by name."""
+    """Return the subject alternative names. Only a manager needs addresses; the others are clients, which are never
+    looked up by name."""
     if subject.role in PEOPLE:
         return []
     if subject.role == "worker":
@@ -402,12 +410,12 @@ def _names(subject: Subject) -> list[x509.GeneralName]:
 
 
 def names_of(subject: Subject) -> list[str]:
-    """The DNS names and IP addresses that the subject's certificate carries, as text."""
+    """Return the DNS names and IP addresses that the subject's certificate carries, as text."""
     return [str(name.value) for name in _names(subject)]
 
 
 def names_in(certificate: bytes | str) -> list[str]:
-    """The DNS names and IP addresses in a certificate (PEM), as text."""
+    """Return the DNS names and IP addresses in a certificate (PEM), as text."""
     leaf = load_certificates(certificate)[0]
     try:
         found = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -417,36 +425,36 @@ def names_in(certificate: bytes | str) -> list[str]:
 
 
 def is_for(certificate: bytes, request: bytes) -> bool:
-    """Whether a certificate (PEM) is for the key of a request (PEM)."""
+    """Return whether a certificate (PEM) is for the key of a request (PEM)."""
     return load_certificates(certificate)[0].public_key() == check_request(request)
 
 
 def root_request(root: KeyPair) -> bytes:
-    """A request (PEM) for a certificate of a root's own key under its own name: for another CA to vouch for it."""
+    """Create a request (PEM) for a root's own key and name, for another CA to cross-sign."""
     subject = load_certificates(root.cert)[0].subject
     builder = x509.CertificateSigningRequestBuilder().subject_name(subject)
     return builder.sign(_load_key(root.key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
 def check_cross_signed(certificate: bytes, root: bytes | str, request: bytes) -> None:
-    """That a certificate (PEM) is a CA's for the key of the request, and signed by the root. Raises
+    """Check that a certificate (PEM) is a CA certificate for the request's key, signed by the root. Raises
     PermissionDenied."""
     crossed, issuer = load_certificates(certificate)[0], load_certificates(root)[0]
     if not is_for(certificate, request) or not _signed_by(crossed, issuer):
-        raise PermissionDenied("it did not certify the new root under the present one")
+        raise PermissionDenied("it did not cross-sign the new root with the current one")
     _check_authority(crossed)
 
 
 def issue(
     root: KeyPair, subject: Subject, now: float, life: float = NODE_LIFE, chain: bytes = b""
 ) -> KeyPair:
-    """A fresh key and its certificate, for a node that is the CA itself and for command line contexts."""
+    """Generate a key and its certificate, for a node that is itself the CA and for command-line contexts."""
     key = new_key()
     return KeyPair(sign(root, create_request(key, subject.node_id), subject, now, life, chain), key)
 
 
 def revocation_list(signer: KeyPair, serials: Iterable[str], now: float, life: float = NODE_LIFE) -> bytes:
-    """A certificate revocation list (PEM) of serial numbers (hexadecimal)."""
+    """Create a certificate revocation list (PEM) for these serial numbers (hexadecimal)."""
     builder = (
         x509.CertificateRevocationListBuilder()
         .issuer_name(load_certificates(signer.cert)[0].subject)
@@ -464,20 +472,20 @@ def revocation_list(signer: KeyPair, serials: Iterable[str], now: float, life: f
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who the owner of a certificate is."""
+    """The identity of a certificate's owner."""
 
     node_id: str
     role: Role
     cluster_id: str
     serial: str = ""
-    """Hexadecimal."""
+    """The serial number in hexadecimal."""
     not_before: float = 0.0
     not_after: float = 0.0
 
 
 def identity(certificate: bytes | str | x509.Certificate) -> Identity:
-    """Read a certificate (PEM or parsed). Its trust is not checked: TLS, or `verify`, has done that.
-    Raises PermissionDenied if it is not one of ours."""
+    """Read the identity from a certificate (PEM or parsed) without checking its trust, which TLS or `verify` has done.
+    Raises PermissionDenied if it is not a cluster certificate."""
     if not isinstance(certificate, x509.Certificate):
         certificate = load_certificates(certificate)[0]
     node = _attribute(certificate, NameOID.COMMON_NAME)
@@ -501,20 +509,20 @@ def _attribute(certificate: x509.Certificate, oid: x509.ObjectIdentifier) -> str
 
 
 def peer_identity(auth_context: Mapping[str, Iterable[bytes]]) -> Identity | None:
-    """The identity behind a gRPC call, from `context.auth_context()`; None without a client certificate."""
+    """Return the identity behind a gRPC call, from `context.auth_context()`, or None without a client certificate."""
     pem = next(iter(auth_context.get("x509_pem_cert", ())), None)
     return _identity_of(pem) if pem else None
 
 
 @lru_cache(maxsize=2048)
 def _identity_of(pem: bytes) -> Identity:
-    """Each call of a node brings the same certificate."""
+    """Parse an identity with caching, since each call from a node presents the same certificate."""
     return identity(pem)
 
 
 def verify(certificate: bytes, trust: bytes | str, now: float) -> Identity:
-    """Check a certificate (PEM, perhaps with intermediates after it) against the trusted roots and the
-    time. Returns whose it is; raises PermissionDenied with the reason."""
+    """Verify a certificate (PEM, optionally followed by intermediates) against the trusted roots and the time, and
+    return its identity. Raises PermissionDenied with the reason."""
     leaf, *intermediates = load_certificates(certificate)
     roots = load_certificates(trust)
     moment = _time(now)
@@ -540,7 +548,7 @@ def _signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
 
 
 def renewal_time(who: Identity, chance: float) -> float:
-    """When to renew: `chance` (0 to 1) of the way from 50 to 80% of the certificate's life."""
+    """Return when to renew: `chance` (0 to 1) of the way from 50% to 80% of the certificate's lifetime."""
     part = RENEW_FROM + (RENEW_TO - RENEW_FROM) * chance
     return who.not_before + (who.not_after - who.not_before) * part
 
@@ -550,7 +558,8 @@ def renewal_time(who: Identity, chance: float) -> float:
 
 @dataclass(frozen=True, slots=True)
 class JoinToken:
-    """`SWMTKN-1-<digest>-<secret>`: the digest says which CA to trust, the secret lets the node in."""
+    """A join token, `SWMTKN-1-<digest>-<secret>`. The digest identifies the CA to trust, and the secret admits the
+    node."""
 
     digest: str
     secret: str
@@ -560,23 +569,23 @@ class JoinToken:
 
 
 def new_token_secret() -> str:
-    """128 bits of chance, in base 36."""
+    """Generate 128 random bits in base 36."""
     return base36(secrets.randbits(128), _SECRET_LENGTH)
 
 
 def ca_digest(trust: bytes | str) -> str:
-    """What a token says of the CA: SHA-256 of the certificates (DER, in order), in base 36."""
+    """Return the CA digest of a join token: the SHA-256 of the certificates (DER, in order), in base 36."""
     der = b"".join(c.public_bytes(serialization.Encoding.DER) for c in load_certificates(trust))
     return base36(int.from_bytes(hashlib.sha256(der).digest(), "big"), _DIGEST_LENGTH)
 
 
 def join_token(trust: bytes | str, secret: str) -> str:
-    """The token to show, for one of the secrets in `Cluster.root_ca.join_tokens`."""
+    """Return the full token for one of the secrets in `Cluster.root_ca.join_tokens`."""
     return str(JoinToken(ca_digest(trust), secret))
 
 
 def parse_token(text: str) -> JoinToken:
-    """Raises Invalid with what is wrong with it (and never repeats the secret)."""
+    """Parse a join token. Raises Invalid with the problem, never quoting the secret."""
     parts = text.strip().split("-")
     if parts[0] != _TOKEN_PREFIX or len(parts) != 4:
         raise Invalid("not a join token: it has the form SWMTKN-1-<digest>-<secret>; copy it whole")
@@ -591,11 +600,12 @@ def parse_token(text: str) -> JoinToken:
 
 
 def check_trust(token: JoinToken, trust: bytes | str) -> None:
-    """That the CA which a manager presented is the token's. Raises PermissionDenied."""
+    """Check that the CA which a manager presented matches the token. Raises PermissionDenied."""
     if not hmac.compare_digest(ca_digest(trust), token.digest):
         raise PermissionDenied(
-            "the manager's CA is not the one that the join token names: wrong address, a token from before "
-            "a CA rotation (get a new one with `pyswarm swarm join-token`), or someone in between"
+            "the manager's CA is not the one that the join token names: the address is wrong, the token "
+            "predates a CA rotation (get a new one with `pyswarm swarm join-token`), or the connection is "
+            "being intercepted"
         )
 
 
@@ -605,10 +615,10 @@ def same_secret(left: str, right: str) -> bool:
 
 
 def split(bundle: bytes | str) -> list[bytes]:
-    """The certificates of a bundle, one PEM text each."""
+    """Split a bundle into one PEM text per certificate."""
     return [_pem(certificate) for certificate in load_certificates(bundle)]
 
 
 def bundle(certificates: Sequence[bytes | str]) -> str:
-    """Several PEM texts as one trust bundle, without repetition."""
+    """Combine PEM texts into one trust bundle, without duplicates."""
     return b"".join(dict.fromkeys(pem for text in certificates for pem in split(text))).decode()

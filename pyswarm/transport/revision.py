@@ -1,4 +1,4 @@
-"""The revision of a manager's state, in memory that it shares with its Engine API's process."""
+"""The revision of a manager's state, in memory shared with its Engine API process."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ _SIZE = 8
 
 
 class SharedRevision:
-    """Says without a call whether an answer of the manager still holds: it does while the number is the same as before
-    it was asked for. 0 means that the manager has to be asked: a write is on its way, or another manager may lead."""
+    """Shows without a call whether a cached response is still valid: it is while the number is unchanged since the
+    request. 0 means that the manager must be asked, because a write is in progress or another manager may be the
+    leader."""
 
     def __init__(self, descriptor: int | None = None) -> None:
-        """A new one, which says 0; or the one whose `descriptor` this process has inherited."""
+        """Create a new revision set to 0, or open the one whose `descriptor` this process inherited."""
         if descriptor is None:
             descriptor = os.memfd_create("pyswarm-revision")
             os.ftruncate(descriptor, _SIZE)

@@ -1,8 +1,8 @@
-"""gRPC on both sides, built from the table of methods: stubs, servers, credentials, errors to codes and back.
+"""gRPC stubs, servers and credentials, built from the table of methods, and the mapping between errors and status
+codes.
 
-Errors travel as a status: the code is chosen by class, the text is the details, and the class name goes
-along as trailing metadata, so that the caller gets the very class that was raised.
-"""
+An error travels as a status: its class selects the code, its text is the details, and its class name is sent as
+trailing metadata, so that the caller gets the same class that was raised."""
 
 from __future__ import annotations
 
@@ -63,31 +63,31 @@ CLASS_KEY = "pyswarm-error"
 KIND_KEY = "pyswarm-error-kind"
 """Metadata of a failed call: the error's class and its more specific kind (`pyswarm.errors.kind_name`)."""
 FORWARDED_KEY = "pyswarm-forwarded"
-"""Metadata of a call that another manager has handed on."""
+"""Metadata that marks a call as forwarded by another manager."""
 FOR_KEY = "pyswarm-for"
-"""Metadata of a call that is made for somebody else: `role node cluster` of the certificate that they have shown, or
-`session TOKEN` for who has signed in on the managers' page."""
+"""Metadata of a call made on another's behalf: `role node cluster` from the original caller's certificate, or `session
+TOKEN` for a user signed in to the web UI."""
 BY_KEY = "pyswarm-by"
-"""Metadata of such a call: the name of who asks, percent-encoded."""
+"""Metadata of such a call: the original caller's name, percent-encoded."""
 UNTRUSTED = "CERTIFICATE_VERIFY_FAILED"
-"""In what gRPC says of a server whose certificate it does not trust."""
+"""Appears in gRPC's error when it does not trust the server's certificate."""
 NOT_CONNECTED = "failed to connect"
 """The start of gRPC's message when no connection could be made. gRPC has no separate status code for this."""
 MAX_MESSAGE = 32 * 1024 * 1024
-"""Bytes; a deploy of a thousand services is about one."""
+"""In bytes. A deploy of a thousand services takes about 1 MiB."""
 MAX_METADATA = 64 * 1024
-"""Bytes; an error's text travels in it, percent-encoded."""
+"""In bytes. An error's text is sent in the metadata, percent-encoded."""
 MAX_TEXT = 4_000
-"""Characters of an error's text, at most twelve bytes each on the wire."""
+"""Maximum characters in an error's text. Each takes at most twelve bytes on the wire."""
 AFTERWARDS = 1.0
-"""Seconds that whoever makes a call's requests has to put things in order when it is over."""
+"""Seconds that a call's request producer gets to clean up after the call has ended."""
 
 FIXED_WINDOW: Sequence[tuple[str, Any]] = (
     ("grpc.http2.bdp_probe", 0),
     ("grpc.http2.lookahead_bytes", 1024 * 1024),
 )
-"""Bytes of a stream that may be under way unread, fixed: gRPC measures the connection otherwise, which costs an
-idle one a ping and an answer for every small message."""
+"""A fixed flow control window per stream. Otherwise gRPC probes the connection, which costs an idle one a ping and its
+reply for every small message."""
 
 OPTIONS: Sequence[tuple[str, Any]] = (
     *FIXED_WINDOW,
@@ -96,8 +96,8 @@ OPTIONS: Sequence[tuple[str, Any]] = (
     ("grpc.max_metadata_size", MAX_METADATA),
     ("grpc.absolute_max_metadata_size", 2 * MAX_METADATA),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    # Despite its name: the least time that an attempt to connect is given, not the pause between two. A TLS
-    # handshake takes longer than 100 ms across an ocean, or when a thousand agents come to a new leader at once.
+    # Despite its name, this is the minimum time allowed for a connection attempt, not the pause between two. A TLS
+    # handshake takes longer than 100 ms across an ocean, or when a thousand agents connect to a new leader at once.
     ("grpc.min_reconnect_backoff_ms", 4_000),
     ("grpc.max_reconnect_backoff_ms", 1000),
     ("grpc.keepalive_time_ms", 10_000),
@@ -111,10 +111,10 @@ SERVER_OPTIONS: Sequence[tuple[str, Any]] = (
     ("grpc.so_reuseport", 0),
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.max_concurrent_streams", 10_000),
-    # Who connects and says nothing holds a descriptor for so long. TLS across an ocean takes one second.
+    # A client that connects and sends nothing holds a descriptor this long. TLS across an ocean takes one second.
     ("grpc.server_handshake_timeout_ms", 10_000),
-    # Calls that wait for the process while a plan is made: beyond 1,000, gRPC would by itself cancel some of them
-    # at random, as when a thousand agents report at once.
+    # Calls queued while the process is planning. Above 1,000, gRPC would cancel some at random, for example when a
+    # thousand agents report at once.
     ("grpc.server.max_pending_requests", 100_000),
     ("grpc.server.max_pending_requests_hard_limit", 100_000),
 )
@@ -129,34 +129,35 @@ _NARROWER: Mapping[str, int] = {
     "grpc.max_connection_age_ms": 60_000,
     "grpc.max_connection_age_grace_ms": 30_000,
 }
-"""Where callers have shown no certificate: a request to join has a kilobyte, and is answered within seconds."""
+"""Tighter limits for callers without a certificate. A join request is about a kilobyte and is answered within
+seconds."""
 JOIN_OPTIONS: Sequence[tuple[str, Any]] = (
     *(option for option in SERVER_OPTIONS if option[0] not in _NARROWER),
     *_NARROWER.items(),
 )
-"""Of the listener that lets in everybody."""
+"""Options of the join listener, which accepts unauthenticated callers."""
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """Who calls: the role that the method table is checked against; for nodes, the id in the certificate."""
+    """The caller: its role, which is checked against the method table, and for a node the id in its certificate."""
 
     role: Role
     node_id: str = ""
     cluster_id: str = ""
     forwarded: bool = False
-    """Whether another manager has handed this call on; it is not handed on again."""
+    """Whether another manager forwarded this call. It is not forwarded again."""
     serial: str = ""
-    """Of the certificate on the connection, in hexadecimal."""
+    """Serial number of the connection's certificate, in hexadecimal."""
     by: str = ""
-    """An administrator's name, for the events."""
+    """An administrator's name, recorded in events."""
     session: str = ""
-    """Of a user who has signed in on the managers' page, in place of the id in a certificate."""
+    """The session token of a user signed in to the web UI, used instead of a certificate's id."""
 
 
 def identify_local(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
-    """Callers on the local socket: whoever the file's mode let in is an administrator. The manager's own processes,
-    which have a socket that nobody else reaches, say for whom they ask."""
+    """Identify a caller on the local socket. Anyone admitted by the socket's permissions is an administrator. The
+    manager's own processes, which use a private socket, state on whose behalf they call."""
     from pyswarm.transport.local_socket import account
 
     if name := account(context.peer()):
@@ -171,7 +172,8 @@ def _metadata(context: grpc.aio.ServicerContext[Any, Any]) -> Mapping[str, str]:
 
 
 def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
-    """Callers with a client certificate of the cluster's CA: CN is the node, OU its role, O the cluster."""
+    """Identify a caller by its client certificate from the cluster's CA: CN is the node, OU its role and O the
+    cluster."""
     from pyswarm.transport.pki import peer_identity
 
     identity = peer_identity(cast("Any", context.auth_context()))
@@ -189,24 +191,24 @@ def identify_tls(context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
 
 
 def _original(metadata: Mapping[str, str]) -> Peer:
-    """For whom a call is made; that is a manager's word, so only a manager is believed."""
+    """Return the original caller of a forwarded call. Only a manager is trusted to state this."""
     role, node_id, cluster_id = (*metadata[FOR_KEY].split(" "), "", "")[:3]
     if role == "session":
         return Peer("user", session=node_id)
     if role not in ("anyone", "worker", "manager", "admin", "user"):
-        raise PermissionDenied(f"no call is handed on for the role {role!r}")
+        raise PermissionDenied(f"a call cannot be forwarded for the role {role!r}")
     return Peer(role, unquote(node_id), cluster_id, by=unquote(metadata.get(BY_KEY, "")))
 
 
 def on_behalf_of(peer: Peer) -> tuple[str, str]:
-    """The metadata with which a manager hands on a call of `peer`'s."""
+    """Return the metadata with which a manager forwards a call from `peer`."""
     if peer.session:
         return FOR_KEY, f"session {peer.session}"
     return FOR_KEY, f"{peer.role} {quote(peer.node_id)} {peer.cluster_id}".rstrip()
 
 
 def _named(peer: Peer) -> tuple[tuple[str, str], ...]:
-    """All that a manager hands on of who calls."""
+    """Return all metadata that a manager forwards about the caller."""
     by = ((BY_KEY, quote(peer.by)),) if peer.by else ()
     return (on_behalf_of(peer), *by)
 
@@ -215,7 +217,7 @@ Identify = Callable[[grpc.aio.ServicerContext[Any, Any]], Peer]
 
 
 class Handler(Protocol):
-    """A service's object: one coroutine or async generator per method, named in snake case."""
+    """A service implementation: one coroutine or async generator per method, named in snake case."""
 
 
 def snake(name: str) -> str:
@@ -239,7 +241,7 @@ async def _abort(context: grpc.aio.ServicerContext[Any, Any], error: Exception, 
 
 
 def _fitting(text: str) -> str:
-    """An error's text, cut where it would not fit into the metadata."""
+    """Truncate an error's text to fit in the metadata."""
     if len(text) <= MAX_TEXT:
         return text
     return f"{text[:MAX_TEXT]} ... (and {len(text) - MAX_TEXT} characters more)"
@@ -292,8 +294,8 @@ def _stream(
 
 
 _AS_BYTES = None
-"""gRPC hands a request over as it came: nothing of it is read before the caller's role was checked, and what cannot be
-read is the caller's mistake, not a failure of ours in the log."""
+"""Makes gRPC pass requests undecoded. Nothing is parsed before the caller's role is checked, and a malformed request is
+reported as the caller's error rather than logged as ours."""
 
 
 def _decoder(cls: type[T]) -> Callable[[bytes], T]:
@@ -317,7 +319,7 @@ def add_service(server: grpc.aio.Server, service: str, handler: object, identify
 
 
 def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
-    """The error that the other side raised, or Unavailable/PyswarmError for gRPC's own."""
+    """Convert a gRPC error to the one that the server raised, or to Unavailable or PyswarmError for gRPC's own."""
     metadata = {str(key): str(value) for key, value in cast("Any", error.trailing_metadata() or ())}
     text = error.details() or error.code().name
     name = metadata.get(CLASS_KEY, "")
@@ -330,8 +332,8 @@ def to_error(error: grpc.aio.AioRpcError) -> PyswarmError:
 
 @contextlib.contextmanager
 def _as_ours() -> Generator[None]:
-    """gRPC's errors as ours. A call whose channel is closed meanwhile ends as if the task that waits for it had been
-    cancelled, and that task would end without a word: it is told that there was no answer."""
+    """Convert gRPC's errors to ours. If the channel is closed during a call, gRPC raises CancelledError, which would
+    end the waiting task silently; that becomes Unavailable."""
     try:
         yield
     except grpc.aio.AioRpcError as error:
@@ -344,7 +346,7 @@ def _as_ours() -> Generator[None]:
 
 
 class Stub:
-    """Calls of one service over a channel: `await stub.unary("Control.Get", request)`."""
+    """Makes calls over a channel: `await stub.unary("Control.Get", request)`."""
 
     def __init__(
         self,
@@ -354,8 +356,8 @@ class Stub:
         forwards: bool = False,
         origin: Peer | None = None,
     ) -> None:
-        """`timeout` in seconds; `forwards` marks the calls as handed on for somebody else; `origin` is for whom all of
-        them are made."""
+        """`timeout` is in seconds. `forwards` marks the calls as forwarded, and `origin` is the caller on whose behalf
+        all calls are made."""
         self._channel = channel
         self._timeout = timeout
         self._metadata: tuple[tuple[str, str], ...] = ((FORWARDED_KEY, "1"),) if forwards else ()
@@ -363,7 +365,8 @@ class Stub:
         self._calls: dict[str, Any] = {}
 
     def speaking_for(self, origin: Peer) -> Stub:
-        """The same connection, for calls that are made for somebody else. A manager believes its own processes."""
+        """Return a stub on the same connection that calls on behalf of `origin`. A manager trusts its own processes to
+        do so."""
         other = copy(self)
         other._origin = origin
         return other
@@ -395,8 +398,8 @@ class Stub:
         wait: bool = False,
         origin: Peer | None = None,
     ) -> Any:
-        """One request, one answer. `timeout` in seconds; `wait` waits for the connection to come up; `origin` is
-        for whom the call is handed on."""
+        """Make a unary call. `timeout` is in seconds, `wait` waits for the connection to come up, and `origin` is the
+        caller on whose behalf it is forwarded."""
         metadata = self._sent_along(origin)
         with _as_ours():
             return await self._call(name)(
@@ -404,11 +407,11 @@ class Stub:
             )
 
     async def close(self, grace: float | None = None) -> None:
-        """Close the channel; calls on it end, at once or when `grace` seconds are over."""
+        """Close the channel. Its calls end immediately, or after `grace` seconds."""
         await self._channel.close(grace)
 
     async def stream(self, name: str, request: object, *, origin: Peer | None = None) -> AsyncIterator[Any]:
-        """One request, many answers."""
+        """Make a server-streaming call."""
         call = self._call(name)(request, metadata=self._sent_along(origin))
         try:
             with _as_ours():
@@ -420,7 +423,7 @@ class Stub:
     async def duplex(
         self, name: str, requests: AsyncIterator[Any], *, origin: Peer | None = None
     ) -> AsyncGenerator[Any]:
-        """Many requests, many answers. No more requests are asked for when it is over."""
+        """Make a bidirectional streaming call. No more requests are consumed after it ends."""
         sending = _Requests(requests)
         call = self._call(name)(sending, metadata=self._sent_along(origin))
         end = _End(call)
@@ -438,8 +441,8 @@ class Stub:
 
 
 class _Requests:
-    """The requests of a call, asked for by a task of gRPC's. That goes on waiting for them when the other side has
-    ended the call, and whoever makes them would work for nobody."""
+    """Wraps a call's requests, which a gRPC task consumes. That task keeps waiting after the server has ended the call,
+    which would leave the producer running for nothing."""
 
     def __init__(self, requests: AsyncIterator[Any]) -> None:
         self._requests = requests
@@ -451,14 +454,14 @@ class _Requests:
             yield request
 
     def end(self) -> None:
-        """Ask for no more. What is being put in order after the last one may still come to its end."""
+        """Stop consuming requests, after a grace period in which the producer can clean up."""
         if self._asking is not None and not self._asking.done():
             asyncio.get_running_loop().call_later(AFTERWARDS, self._asking.cancel)
 
 
 class _End:
-    """How the other side has ended a call. Where that comes while a message is being sent, gRPC's asyncio client says
-    that the sending has failed, before or in place of it (https://github.com/grpc/grpc/issues/36066)."""
+    """Records how the server ended a call. If that happens while a message is being sent, gRPC's asyncio client reports
+    a send failure before or instead of it (https://github.com/grpc/grpc/issues/36066)."""
 
     def __init__(self, call: Any) -> None:
         self._said: grpc.aio.AioRpcError | None = None
@@ -466,7 +469,7 @@ class _End:
         call.add_done_callback(self._note)
 
     def _note(self, call: Any) -> None:
-        """Called at each end that the call is said to have had."""
+        """Handle each completion that gRPC reports for the call."""
         code, details = _at_once(call.code()), _at_once(call.details())
         if details != _NOT_SENT:
             trailing = _at_once(call.trailing_metadata()) or grpc.aio.Metadata()
@@ -474,7 +477,7 @@ class _End:
             self._heard.set()
 
     async def behind(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError | None:
-        """What this error stands for; None when all was well."""
+        """Return the real error behind this one, or None if the call succeeded."""
         if error.details() != _NOT_SENT:
             return error
         with contextlib.suppress(TimeoutError):
@@ -488,17 +491,17 @@ _NOT_SENT = "Internal error from Core"
 
 
 def _at_once(coroutine: Coroutine[Any, Any, Any]) -> Any:
-    """What a coroutine returns that has nothing to wait for."""
+    """Return the result of a coroutine that never suspends."""
     try:
         coroutine.send(None)
     except StopIteration as done:
         return done.value
-    raise AssertionError("it had to wait")
+    raise AssertionError("the coroutine suspended")
 
 
 @dataclass(frozen=True, slots=True)
 class TLS:
-    """PEM bytes of one end of a mutually authenticated connection."""
+    """The PEM credentials for one end of a mutual TLS connection."""
 
     ca: bytes
     cert: bytes = b""
@@ -508,7 +511,7 @@ class TLS:
 
 
 def channel(target: str, *, tls: TLS | None = None) -> grpc.aio.Channel:
-    """A channel to `unix:/path` without TLS, or to `ipv4:a:p,b:p` with the cluster's mutual TLS."""
+    """Open a channel to `unix:/path` without TLS, or to `ipv4:a:p,b:p` with the cluster's mutual TLS."""
     if tls is None:
         return grpc.aio.insecure_channel(target, options=OPTIONS)
     credentials = grpc.ssl_channel_credentials(tls.ca, tls.key or None, tls.cert or None)

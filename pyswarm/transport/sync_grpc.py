@@ -1,9 +1,8 @@
-"""Calls to a manager's local socket, one at a time, without gRPC's library and without an event loop.
+"""Makes sequential calls to a manager's local socket without the gRPC library or an event loop.
 
-Those two take longer to start than all that `pyswarm service ls` has to do. What is spoken is gRPC over HTTP/2 all the
-same, as far as one call at a time needs it (RFC 9113, RFC 7541, gRPC's PROTOCOL-HTTP2.md), so that managers of every
-release understand it. Whatever else the other side says is `NotUnderstood`: the caller asks again through gRPC.
-"""
+Both take longer to start than all the work of `pyswarm service ls`. The protocol is still gRPC over HTTP/2, as far as
+one call at a time needs it (RFC 9113, RFC 7541, gRPC's PROTOCOL-HTTP2.md), so managers of every release understand it.
+Any other response raises `NotUnderstood`, and the caller retries through gRPC."""
 
 from __future__ import annotations
 
@@ -19,21 +18,22 @@ from pyswarm.errors import DEADLINE_EXCEEDED, Unavailable, Unreachable, of_statu
 from pyswarm.transport import wire
 
 LARGEST_REQUEST = 48 * 1024
-"""Bytes: a server takes 64 KiB before it has to ask for more."""
+"""In bytes. A server accepts 64 KiB before flow control is needed."""
 _FRAME = 16 * 1024
 _DATA, _HEADERS, _RESET, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 0, 1, 3, 4, 6, 7, 9
 _END_STREAM, _ACK, _END_HEADERS, _PADDED, _PRIORITY = 0x1, 0x1, 0x4, 0x8, 0x20
 _NO_TABLE, _NO_PUSH, _WINDOW = (1, 0), (2, 0), (4, 2**31 - 1)
-"""Settings: no memory for headers, which are then never told by reference; answers of any size without a pause."""
+"""Settings: no dynamic header table, so headers never refer to one; no push; and a window large enough for any
+response."""
 
 
 class NotUnderstood(Exception):
-    """The server speaks more of HTTP/2 than this does."""
+    """The server used a part of HTTP/2 that this client does not implement."""
 
 
 class LocalStub:
-    """Stands in for `rpc.Stub` where each call has said all before it is answered. Its coroutines never wait for an
-    event loop."""
+    """Replaces `rpc.Stub` for calls that send all their input before the response. Its coroutines never need an event
+    loop."""
 
     def __init__(self, path: Path, timeout: float) -> None:
         self._path = path
@@ -54,7 +54,7 @@ class LocalStub:
             yield message
 
     async def close(self, grace: float | None = None) -> None:
-        """Nothing is left open between calls."""
+        """Do nothing, since no connection stays open between calls."""
 
     def _call(self, name: str, requests: Iterable[object], timeout: float | None) -> Iterator[Any]:
         method = METHOD[name]
@@ -81,7 +81,7 @@ def _frame(kind: int, flags: int, stream: int, data: bytes) -> bytes:
 
 def _request(path: str, data: bytes) -> bytes:
     settings = b"".join(struct.pack(">HI", *each) for each in (_NO_TABLE, _NO_PUSH, _WINDOW))
-    # By their numbers in HPACK's static table: POST, http, and the names :path, :authority and content-type.
+    # Indexes into HPACK's static table: POST, http, and the names :path, :authority and content-type.
     headers = b"\x83\x86" + b"\x04" + _text(path) + b"\x01" + _text("localhost")
     headers += b"\x0f\x10" + _text("application/grpc") + b"\x00" + _text("te") + _text("trailers")
     pieces = [data[start : start + _FRAME] for start in range(0, len(data), _FRAME)]
@@ -98,12 +98,12 @@ def _request(path: str, data: bytes) -> bytes:
 
 
 def _text(text: str) -> bytes:
-    """A string of fewer than 127 bytes."""
+    """Encode a string of fewer than 127 bytes."""
     return bytes((len(text),)) + text.encode()
 
 
 def _answers(connection: socket.socket) -> Iterator[bytes]:
-    """The messages that the server sends. Raises the error that it ends with."""
+    """Yield the server's messages. Raises the error that the call ends with, if any."""
     body, block, ending = b"", b"", False
     with connection.makefile("rb") as file:
         while len(head := file.read(9)) == 9:
@@ -129,7 +129,7 @@ def _answers(connection: socket.socket) -> Iterator[bytes]:
 
 
 def _split(body: bytes) -> tuple[list[bytes], bytes]:
-    """The whole messages in what has come so far, and the rest."""
+    """Split the data received so far into complete messages and the remainder."""
     found: list[bytes] = []
     while len(body) >= 5 and len(body) >= (end := 5 + int.from_bytes(body[1:5], "big")):
         if body[0]:
@@ -167,7 +167,7 @@ def _fields(block: bytes) -> dict[str, str]:
 
 
 def _told(block: bytes) -> Iterator[tuple[str, str]]:
-    """The fields of a block that tell their names; those that refer to the static table do not matter here."""
+    """Yield the header fields with literal names. Those that refer to the static table are not needed here."""
     at = 0
     while at < len(block):
         first = block[at]
@@ -176,7 +176,7 @@ def _told(block: bytes) -> Iterator[tuple[str, str]]:
             if number > 61:
                 raise NotUnderstood("a header by reference to one that nobody has kept")
             continue
-        if first & 0xE0 == 0x20:  # the size of the table
+        if first & 0xE0 == 0x20:  # a table size update
             _, at = _number(block, at, 5)
             continue
         number, at = _number(block, at, 6 if first & 0x40 else 4)

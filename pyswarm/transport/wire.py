@@ -1,6 +1,6 @@
-"""protobuf to objects and back: one generic codec, driven by the dataclasses' own type hints.
+"""A generic codec between protobuf and objects, driven by the dataclasses' type hints.
 
-The mapping, which `proto/generate.py` writes down as .proto files:
+The mapping, which `proto/generate.py` writes as .proto files:
 
 - str, Literal -> string; bytes; bool; int -> int64; float -> double; IntEnum -> an enum of the same numbers;
 - tuple[T, ...] -> repeated T; Mapping[str, str] -> map<string, string>; a dataclass -> a message;
@@ -8,9 +8,8 @@ The mapping, which `proto/generate.py` writes down as .proto files:
   dataclass's default, so a field added later reads from old state as its default;
 - tuple[T, ...] | None -> a message `<T>List`, since protobuf cannot tell an absent list from an empty one.
 
-Only what differs from the default is written. Fields of a newer version are kept (`pyswarm.transport.message`), its
-unknown enum numbers are not: one of a state ladder is read as the next lower state that is known.
-"""
+Only values that differ from the default are written. Unknown fields of a newer version are preserved
+(`pyswarm.transport.message`). Unknown enum numbers are not: an unknown state is read as the next lower known one."""
 
 from __future__ import annotations
 
@@ -45,7 +44,7 @@ _MISSING = dataclasses.MISSING
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """How one dataclass field travels."""
+    """How one dataclass field is encoded."""
 
     name: str
     shape: Literal["scalar", "enum", "message", "list", "map", "optional_list"]
@@ -105,14 +104,14 @@ def _describe(field: dataclasses.Field[Any], hint: Any) -> Field:
 
 @cache
 def _hint(module: str, text: str) -> Any:
-    """What an annotation says. Most say the same as others: `typing.get_type_hints` would compile each anew, at a tenth
-    of what a short command takes."""
+    """Evaluate an annotation, with caching. Most annotations repeat, and `typing.get_type_hints` would recompile each,
+    adding a tenth to a short command's run time."""
     return eval(text, vars(sys.modules[module]))
 
 
 @cache
 def fields_of(cls: type) -> tuple[Field, ...]:
-    """How each field of a dataclass travels, in the order of the class."""
+    """Return the encoding of each field of a dataclass, in definition order."""
     hints = {
         name: _hint(base.__module__, text)
         for base in reversed(cls.__mro__)
@@ -122,7 +121,7 @@ def fields_of(cls: type) -> tuple[Field, ...]:
 
 
 def wrappers(file: str) -> dict[str, str]:
-    """The list wrappers that a .proto file needs: name -> element type."""
+    """Return the list wrappers that a .proto file needs, as a mapping from name to element type."""
     if file != "objects":
         return {}
     return {"StringList": "string", "IngressPortList": "IngressPort", "TunnelEndList": "TunnelEnd"}
@@ -206,7 +205,7 @@ def _field_filler(field: Field) -> Callable[[Any, Any], None]:
 
 @cache
 def _filler(cls: type) -> _Filler:
-    """A function that writes a `cls` into a message of its kind, leaving out what equals the default."""
+    """Return a function that writes a `cls` into its protobuf message, omitting default values."""
     defaults = {f.name: _default(f) for f in own_fields(cls)}
     steps = tuple((f.name, defaults[f.name], _field_filler(f)) for f in fields_of(cls))
 
@@ -236,7 +235,7 @@ def _read_enum(cls: type[IntEnum]) -> _Reader:
 
 
 def _field_reader(field: Field, keep: bool) -> _Reader | None:
-    """None where the value can be used as it comes."""
+    """Return the converter for a field's value, or None if it needs no conversion."""
     if field.shape == "map":
         return dict
     if field.shape == "enum":
@@ -257,7 +256,8 @@ def _field_reader(field: Field, keep: bool) -> _Reader | None:
 
 @cache
 def _reader(cls: type, keep: bool = False) -> _Reader:
-    """A function that reads a message into a `cls`; with `keep` it looks for unknown fields, which costs time."""
+    """Return a function that reads a message into a `cls`. With `keep` it also preserves unknown fields, which is
+    slower."""
     readers = {f.name: _field_reader(f, keep) for f in fields_of(cls)}
     required = {
         field.name: _zero(field)
@@ -286,7 +286,7 @@ _UNKNOWN: Any = object()
 
 
 def _unknown(message: Any) -> bytes:
-    """The fields of this very message, not of those in it, that this version does not know."""
+    """Return the unknown fields of this message itself, excluding those of nested messages."""
     rest = type(message)()
     rest.CopyFrom(message)
     for descriptor, _ in rest.ListFields():
@@ -295,7 +295,7 @@ def _unknown(message: Any) -> bytes:
 
 
 def _zero(field: Field) -> Callable[[], Any]:
-    """What a field without a default is read as when it is absent: protobuf's zero of its type."""
+    """Return a factory for the value of an absent field that has no default: protobuf's zero value for its type."""
     match field.shape:
         case "message":
             return lambda: _reader(field.item)(_message_class(field.item)())
@@ -312,10 +312,9 @@ def _zero(field: Field) -> Callable[[], Any]:
 
 
 class _Shared:
-    """The serialised form of large values that many messages hold as the same object: each is encoded once.
+    """Caches the serialized form of large objects that many messages share, so that each is encoded once.
 
-    Keeps a few of them, with the objects themselves, so that an id stays theirs.
-    """
+    The cache is bounded, and holds references to the objects so that their ids are not reused."""
 
     def __init__(self, size: int) -> None:
         self._size = size
@@ -333,7 +332,7 @@ class _Shared:
 
 _shared = _Shared(32)
 _listed = _Shared(1_000)
-"""Objects of lists: who asks for a list asks for it again, and little has changed meanwhile."""
+"""Cache for objects in lists, since clients request the same list repeatedly and little changes."""
 
 
 def _varint(number: int) -> bytes:
@@ -348,18 +347,18 @@ def _varint(number: int) -> bytes:
 _SHARED_FIELDS = ("networks", "network_changes", "ingress_changes")
 """Fields of `Assignments` whose elements are the same objects for many nodes."""
 _LISTS: Mapping[str, type] = {f"{kind}s": cls for kind, cls in KINDS.items() if kind != "cluster"}
-"""Fields of `ListResponse`, and what is in them."""
+"""The fields of `ListResponse`, with their element types."""
 
 
 @cache
 def _tag(cls: type, field: str) -> bytes:
-    """What stands before each element of a repeated field: field number and wire type 2."""
+    """Return the tag that precedes each element of a repeated field: its number and wire type 2."""
     number = _message_class(cls).DESCRIPTOR.fields_by_name[field].number
     return _varint(number << 3 | 2)
 
 
 def _appended(obj: Any, fields: Iterable[str], memory: _Shared) -> bytes:
-    """A message whose elements in `fields` have been encoded once: protobuf lets them be appended."""
+    """Encode a message using cached encodings of the elements in `fields`, which protobuf allows to be appended."""
     parts = [_plain_bytes(dataclasses.replace(obj, **dict.fromkeys(fields, ())))]
     for field in fields:
         tag = _tag(type(obj), field)
@@ -370,7 +369,7 @@ def _appended(obj: Any, fields: Iterable[str], memory: _Shared) -> bytes:
 
 
 def to_bytes(obj: Any) -> bytes:
-    """Serialise any of the contract's dataclasses."""
+    """Serialize any of the contract's dataclasses."""
     if type(obj) is Assignments and any(getattr(obj, field) for field in _SHARED_FIELDS):
         return _appended(obj, _SHARED_FIELDS, _shared)
     if type(obj) is ListResponse:
@@ -385,7 +384,7 @@ def _plain_bytes(obj: Any) -> bytes:
 
 
 def from_bytes(cls: type[T], data: bytes) -> T:
-    """The inverse of `to_bytes`. Raises protobuf's DecodeError on bytes that are no such message."""
+    """Reverse `to_bytes`. Raises protobuf's DecodeError if the bytes are not such a message."""
     return cast("T", _read_list(data)) if cls is ListResponse else _read(cls, data)
 
 
@@ -400,8 +399,8 @@ def _read(cls: type[T], data: bytes) -> T:
 
 
 class _Known:
-    """Objects by their class and the bytes that they were read from: finding one takes a hundredth of reading it. Of
-    what was not asked for lately it forgets half at a time."""
+    """Caches decoded objects by class and encoded bytes; a lookup takes a hundredth of the time to decode. The least
+    recently used half is evicted at once."""
 
     def __init__(self, size: int) -> None:
         self._size = size
@@ -424,7 +423,7 @@ _known = _Known(1_000)
 
 
 def _read_list(data: bytes) -> ListResponse:
-    """A list, most of whose objects have been read before."""
+    """Decode a list, most of whose objects are usually cached."""
     message = _message_class(ListResponse)()
     message.ParseFromString(data)
     found: dict[str, tuple[Any, ...]] = {}
@@ -438,20 +437,20 @@ def _read_list(data: bytes) -> ListResponse:
 
 
 def encode(obj: Object) -> bytes:
-    """An object as it is stored: without `meta.version`, which the store knows better."""
+    """Encode an object for storage, without `meta.version`, which the store tracks itself."""
     if obj.meta.version:
         obj = dataclasses.replace(obj, meta=dataclasses.replace(obj.meta, version=0))
     return to_bytes(obj)
 
 
 def decode(kind: Kind, data: bytes, version: int = 0) -> Object:
-    """A stored object, with the store's revision of it as `meta.version`."""
+    """Decode a stored object, setting `meta.version` to its store revision."""
     obj = from_bytes(KINDS[kind], data)
     return with_version(obj, version)
 
 
 def with_version(obj: Object, version: int) -> Object:
-    """The same object, written at revision `version`."""
+    """Return the object with `meta.version` set to `version`."""
     if obj.meta.version == version:
         return obj
     return dataclasses.replace(obj, meta=dataclasses.replace(obj.meta, version=version))

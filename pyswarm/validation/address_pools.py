@@ -1,4 +1,4 @@
-"""What a network may ask for as its addresses: one rule for files, commands and managers. Pure."""
+"""Validates a network's address settings, with the same rules for files, commands and managers. Pure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def checked_pools(spec: NetworkSpec) -> list[tuple[str, IPNetwork]]:
 
 def _subnets(spec: NetworkSpec) -> list[tuple[FieldPath, IPNetwork]]:
     if not spec.enable_ipv4 and not spec.enable_ipv6:
-        text = "enable IPv4 or IPv6: without both it can have no addresses"
+        text = "enable IPv4 or IPv6: with both disabled the network has no addresses"
         raise InvalidFields([FieldProblem(("enable_ipv4",), text, names_field=True)])
     seen: list[tuple[FieldPath, IPNetwork]] = []
     for number, pool in enumerate(spec.ipam):
@@ -33,7 +33,7 @@ def _subnets(spec: NetworkSpec) -> list[tuple[FieldPath, IPNetwork]]:
             continue
         if any(other.version == subnet.version for _, other in seen):
             raise invalid_field(
-                where, f"a second IPv{subnet.version} subnet: a network has one of each family"
+                where, f"a second IPv{subnet.version} subnet: a network can have only one per address family"
             )
         seen.append(((*where, "subnet"), subnet))
     return seen
@@ -43,9 +43,9 @@ def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwor
     if not pool.subnet:
         for name, text in (("ip_range", pool.ip_range), ("gateway", pool.gateway)):
             if text:
-                raise invalid_field(where, f"{name} {text} needs a subnet: say which one it lies in")
+                raise invalid_field(where, f"{name} {text} needs a subnet: specify the one that contains it")
         if pool.aux_addresses:
-            raise invalid_field(where, "aux_addresses need a subnet: say which one they lie in")
+            raise invalid_field(where, "aux_addresses need a subnet: specify the one that contains them")
         return None
     subnet = _subnet(pool.subnet, (*where, "subnet"))
     if subnet.version == 4 and not spec.enable_ipv4:
@@ -58,7 +58,8 @@ def _check_pool(pool: IpamPool, spec: NetworkSpec, where: FieldPath) -> IPNetwor
         )
     if subnet.is_multicast or subnet.is_loopback:
         raise invalid_field(
-            (*where, "subnet"), f"{subnet} is not for machines: use a private one, e.g. 10.10.0.0/24"
+            (*where, "subnet"),
+            f"{subnet} is a multicast or loopback range: use a private one, e.g. 10.10.0.0/24",
         )
     if pool.ip_range:
         ip_range = _subnet(pool.ip_range, (*where, "ip_range"))
@@ -80,7 +81,7 @@ def _subnet(text: str, where: FieldPath) -> IPNetwork:
         loose = ipaddress.ip_network(text, strict=False)
     except ValueError:
         raise invalid_field(where, f"{text!r} is not a subnet: write it as 10.10.0.0/24") from None
-    raise invalid_field(where, f"{text} has bits set behind the prefix: do you mean {loose}?")
+    raise invalid_field(where, f"{text} has host bits set: do you mean {loose}?")
 
 
 def _within(inner: IPNetwork, outer: IPNetwork) -> bool:
@@ -97,4 +98,6 @@ def _check_address(text: str, subnet: IPNetwork, where: FieldPath) -> None:
     if address not in subnet:
         raise invalid_field(where, f"{text} does not lie in the subnet {subnet}")
     if address == subnet.network_address or (subnet.version == 4 and address == subnet.broadcast_address):
-        raise invalid_field(where, f"{text} stands for the subnet {subnet} itself: choose one in between")
+        raise invalid_field(
+            where, f"{text} is the network or broadcast address of {subnet}: choose a host address"
+        )

@@ -1,4 +1,4 @@
-"""Linux capabilities: the names, Docker's default set, and what cap_add and cap_drop make of it. Pure."""
+"""Linux capabilities: their names, Docker's default set, and the effect of cap_add and cap_drop. Pure."""
 
 from __future__ import annotations
 
@@ -19,44 +19,46 @@ _DEFAULT = (
 )
 
 ALL: tuple[str, ...] = tuple(f"CAP_{name}" for name in _ALL.split())
-"""Every capability, at the index of its number (capabilities(7))."""
+"""Every capability, indexed by its number (see capabilities(7))."""
 
 DEFAULT: tuple[str, ...] = tuple(f"CAP_{name}" for name in _DEFAULT.split())
-"""What Docker leaves a container: 00000000a80425fb in /proc/self/status."""
+"""Docker's default capabilities: 00000000a80425fb in /proc/self/status."""
 
 _KNOWN = frozenset(ALL)
 
 
 def from_mask(mask: int) -> frozenset[str]:
-    """The names of the bits set in `mask`, as in the Cap lines of /proc/PID/status."""
+    """Return the names of the bits set in `mask`, as in the Cap lines of /proc/PID/status."""
     return frozenset(name for number, name in enumerate(ALL) if mask >> number & 1)
 
 
 def spelled(name: str) -> str:
-    """`net_admin` as specs have it, `CAP_NET_ADMIN`, whether or not there is such a one."""
+    """Normalize `net_admin` to the spec's form `CAP_NET_ADMIN`, without checking that it exists."""
     upper = name.upper()
     return upper if upper == "ALL" or upper.startswith("CAP_") else f"CAP_{upper}"
 
 
 def canonical(name: str, where: str) -> str:
-    """`net_admin` and `CAP_NET_ADMIN` as `CAP_NET_ADMIN`; ALL as `ALL`. Invalid for an unknown one."""
+    """Normalize `net_admin` or `CAP_NET_ADMIN` to `CAP_NET_ADMIN`, and keep `ALL`. Raises Invalid for an unknown
+    name."""
     full = spelled(name.strip())
     if full in ("ALL", "CAP_ALL"):
         return "ALL"
     if full not in _KNOWN:
-        raise invalid_field((where,), f"{name!r} is no Linux capability: see capabilities(7) for the names")
+        raise invalid_field(
+            (where,), f"{name!r} is not a Linux capability: see capabilities(7) for the names"
+        )
     return full
 
 
 def effective(
     add: Sequence[str], drop: Sequence[str], *, privileged: bool, available: frozenset[str]
 ) -> tuple[str, ...]:
-    """The capabilities of a container, in the order of their numbers.
+    """Return a container's capabilities, ordered by number.
 
-    Docker's rules: a privileged container has all; `cap_add: ALL` is all but what is dropped; `cap_drop: ALL`
-    leaves what is added; otherwise the default set and what is added, without what is dropped.
-    `available` is what the agent holds itself. Asking by name for one it does not hold is Invalid.
-    """
+    Docker's rules apply: a privileged container has all; `cap_add: ALL` gives all but the dropped ones; `cap_drop: ALL`
+    leaves only the added ones; otherwise the default set plus the added and minus the dropped ones. `available` holds
+    the agent's own capabilities. Requesting one by name that the agent lacks raises Invalid."""
     added = [canonical(name, f"cap_add[{index}]") for index, name in enumerate(add)]
     dropped = {canonical(name, f"cap_drop[{index}]") for index, name in enumerate(drop)}
     if privileged:

@@ -1,7 +1,8 @@
-"""Words that fields of specs choose among: apart from the specs, so that whoever reads a file need not import them."""
+"""The allowed values of some spec fields. They are separate from the specs, so that loading a file need not import
+those."""
 
 AUTOSCALE_METRICS = ("network_rx", "network_tx", "block_read", "block_write", "pids")
-"""Besides CPU and memory: bytes a second of a task, and its processes."""
+"""Metrics other than CPU and memory: a task's bytes per second, and its process count."""
 
 KEEP = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
-"""restic's ways to say how many backups are kept."""
+"""restic's retention periods."""

@@ -1,9 +1,7 @@
 """Placement constraints: `node.labels.disk==ssd`, `node.role!=manager`, ...
 
-The grammar and the meaning are Swarm's: a key, `==` or `!=`, a value; both sides are compared as a whole
-and without regard to case; a label that a node does not have counts as empty. `node.ip` takes an address
-or a subnet in CIDR form.
-"""
+The grammar and semantics are Swarm's: a key, `==` or `!=`, and a value. Both sides are compared in full and
+case-insensitively, and a missing label counts as empty. `node.ip` takes an address or a subnet in CIDR form."""
 
 from __future__ import annotations
 
@@ -54,7 +52,7 @@ class Constraint:
     """One parsed constraint."""
 
     key: str
-    """In lower case but for the name of a label."""
+    """In lower case, except for a label's name."""
     operator: str
     """`==` or `!=`."""
     value: str
@@ -64,14 +62,14 @@ class Constraint:
 
 
 def normal_architecture(name: str) -> str:
-    """The one name of an architecture that has several: x86_64 and amd64 are the same."""
+    """Return the canonical name of an architecture that has several, such as amd64 for x86_64."""
     lower = name.lower()
     return _ARCHITECTURES.get(lower, lower)
 
 
 @lru_cache(maxsize=4096)
 def parse(text: str) -> Constraint:
-    """The constraint that `text` says. Raises Invalid, with the way out, when it says none."""
+    """Parse a constraint. Raises Invalid, with a hint, if it is malformed."""
     match = _PARTS.match(text)
     if match is None:
         raise Invalid(
@@ -89,7 +87,7 @@ def parse(text: str) -> Constraint:
 
 
 def parse_all(texts: Sequence[str], where: str = "") -> tuple[Constraint, ...]:
-    """Every constraint of a placement; `where` names the place in errors, e.g. `services.web.placement`."""
+    """Parse all constraints of a placement. `where` is the path used in errors, such as `services.web.placement`."""
     parsed: list[Constraint] = []
     for number, text in enumerate(texts):
         try:
@@ -136,8 +134,8 @@ def _check_ip(value: str, text: str) -> None:
 
 
 def label_of(descriptor: str, node: Node) -> str | None:
-    """What the node has of something to spread over: `node.labels.X`, `engine.labels.X` ("" when it has no such label)
-    or one of `PLAIN_KEYS`; None when the descriptor names something else, which spreads nothing."""
+    """Return the node's value for a spread descriptor: `node.labels.X` or `engine.labels.X` ("" if it lacks the label),
+    or one of `PLAIN_KEYS`. Returns None for any other descriptor, which has no effect on spreading."""
     lower = descriptor.lower()
     if lower in _PLAIN:
         return _PLAIN[lower](node)
@@ -169,7 +167,7 @@ def _ip_within(address: str, wanted: str) -> bool:
 
 
 def unmatched(constraints: Sequence[Constraint], node: Node) -> Constraint | None:
-    """The first constraint that the node does not meet, or None when it meets all."""
+    """Return the first constraint that the node does not meet, or None if it meets all."""
     for constraint in constraints:
         if not _holds(constraint, node):
             return constraint
@@ -177,7 +175,7 @@ def unmatched(constraints: Sequence[Constraint], node: Node) -> Constraint | Non
 
 
 def node_matches(texts: Sequence[str], node: Node) -> bool:
-    """Whether the node meets all constraints; one that cannot be parsed is met by no node."""
+    """Return whether the node meets all constraints. No node meets one that cannot be parsed."""
     try:
         return unmatched(parse_all(texts), node) is None
     except Invalid:
@@ -185,7 +183,7 @@ def node_matches(texts: Sequence[str], node: Node) -> bool:
 
 
 def takes_new_tasks(node: Node, service: Service) -> bool:
-    """Whether a global service or job puts a new task on the node."""
+    """Return whether a global service or job places a new task on the node."""
     return (
         node.status.state == NodeState.READY
         and node.spec.availability == "active"
@@ -195,7 +193,7 @@ def takes_new_tasks(node: Node, service: Service) -> bool:
 
 
 def keeps_tasks(node: Node, service: Service) -> bool:
-    """Whether a task of the service that is on the node may stay: a paused or unknown node keeps its own."""
+    """Return whether the service's task may stay on the node. A paused or unknown node keeps its tasks."""
     return (
         node.status.state != NodeState.DOWN
         and not node.empties

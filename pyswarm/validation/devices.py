@@ -1,4 +1,4 @@
-"""Names of devices, as the Container Device Interface (CDI) has them, and which kinds answer a request for some."""
+"""Container Device Interface (CDI) device names, and which device kinds satisfy a request."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ _NAME = re.compile(r"[a-zA-Z0-9][\w.-]*/[a-zA-Z0-9][\w.-]*=[a-zA-Z0-9][\w.:-]*",
 
 
 def is_name(text: str) -> bool:
-    """Whether this is `vendor.com/class=name`, rather than a path."""
+    """Return whether the text is a CDI name, `vendor.com/class=name`, rather than a path."""
     return _NAME.fullmatch(text) is not None
 
 
 def kind_of(name: str) -> str:
-    """`vendor.com/class`"""
+    """Return a device name's kind: `vendor.com/class`."""
     return name.partition("=")[0]
 
 
 def serves(kind: str, driver: str, capabilities: Collection[str]) -> bool:
-    """Whether devices of a kind are what is asked for: `driver: nvidia` and `capabilities: [gpu]` mean
+    """Return whether devices of a kind satisfy a request: `driver: nvidia` with `capabilities: [gpu]` matches
     `nvidia.com/gpu`."""
     vendor, _, group = kind.partition("/")
     drivers = ("", kind, vendor, vendor.partition(".")[0])

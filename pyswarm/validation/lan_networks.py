@@ -1,4 +1,4 @@
-"""Networks that machines have already, which containers join beside them (macvlan, ipvlan): what their options mean."""
+"""The options of macvlan and ipvlan networks, which attach containers to the machines' existing LAN."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ MODES: Mapping[str, Mapping[str, int]] = {
     "macvlan": {"bridge": 4, "private": 1, "vepa": 2, "passthru": 8},
     "ipvlan": {"l2": 0, "l3": 1, "l3s": 2},
 }
-"""Driver -> mode -> the kernel's number for it (include/uapi/linux/if_link.h). The first is the default, as with
-docker."""
+"""Maps driver and mode to the kernel's number (include/uapi/linux/if_link.h). As in Docker, the first mode is the
+default."""
 PARENT = "parent"
 
 
 @dataclass(frozen=True, slots=True)
 class Lan:
-    """How a container joins: by a link of this kind and mode on the machine's own link `parent`."""
+    """How a container joins the LAN: through a link of this kind and mode on the host interface `parent`."""
 
     kind: str
     mode: str
@@ -27,7 +27,7 @@ class Lan:
 
 
 def lan_of(driver: Driver) -> Lan | None:
-    """None for the cluster's own networks."""
+    """Return a driver's LAN settings, or None for the cluster's own networks."""
     if driver.name not in MODES:
         return None
     mode = driver.options.get(f"{driver.name}_mode") or next(iter(MODES[driver.name]))
@@ -46,16 +46,16 @@ def invalid_fields(spec: NetworkSpec) -> Iterator[FieldProblem]:
         return
     if not lan.parent:
         yield FieldProblem(
-            ("options",), f"{PARENT}: name the machines' link that containers join, like {PARENT}=eth0"
+            ("options",), f"{PARENT}: specify the host interface that containers join, such as {PARENT}=eth0"
         )
     if lan.mode not in MODES[lan.kind]:
         yield FieldProblem(
-            ("options",), f"{lan.kind}_mode: {lan.mode!r} is none of {', '.join(MODES[lan.kind])}"
+            ("options",), f"{lan.kind}_mode: {lan.mode!r} is not one of {', '.join(MODES[lan.kind])}"
         )
     if not any(pool.subnet for pool in spec.ipam):
         yield FieldProblem(
             ("ipam",),
-            "give the subnet of the link's own network, and an ip_range in it that nobody else gives away",
+            "give the subnet of the interface's network, and an ip_range in it that no DHCP server assigns",
         )
     if spec.ingress:
         yield FieldProblem(("ingress",), "the routing mesh is an overlay network")

@@ -39,7 +39,7 @@ FACILITIES = (
     *("kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp"),
     *("", "", "", "", *(f"local{number}" for number in range(8))),
 )
-"""By number."""
+"""Syslog facility names, indexed by number."""
 _CHOICES = {
     "syslog-format": ("rfc3164", "rfc5424", "rfc5424micro"),
     "gelf-compression-type": ("gzip", "zlib", "none"),
@@ -89,7 +89,7 @@ def _scheme(key: str, address: str) -> str:
 
 
 def facility_number(text: str) -> int | None:
-    """A facility of syslog, by name or number."""
+    """Return a syslog facility's number from its name or number, or None if it is invalid."""
     if text.isdecimal():
         return int(text) if int(text) < len(FACILITIES) else None
     return FACILITIES.index(text) if text and text in FACILITIES else None

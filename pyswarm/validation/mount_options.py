@@ -1,5 +1,5 @@
-"""Options of mounts as people write them: those of a tmpfs (`docker run --tmpfs`, Compose's `tmpfs`), and passwords
-among those of shares, which nobody is to read in a message. Pure."""
+"""Mount options as users write them: parses tmpfs options (`docker run --tmpfs`, Compose's `tmpfs`), and masks
+passwords in the options of network shares so that messages never show them. Pure."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ _VALUES = {
     "nr_blocks": r"\d+[kKmMgG]?",
     "mpol": r"[a-z0-9=:,-]+",
 }
-"""What tmpfs(5) takes, and Docker lets through, with the form of each value."""
+"""The tmpfs(5) options that Docker allows, with the pattern of each value."""
 _SECRET = re.compile(r"\b((?:password|pass)2?)=(?:[^,]|,,)*")
 """CIFS doubles a comma that is part of a password."""
 _USERINFO = re.compile(r"//([^/@:%]*)[:%][^/@]*@")
 
 
 def tmpfs(entry: str) -> Mount:
-    """The mount that `/path[:option,...]` stands for. Raises Invalid, naming the option."""
+    """Parse `/path[:option,...]` into a mount. Raises Invalid, naming the option."""
     target, _, options = entry.partition(":")
     mount = Mount(type="tmpfs", target=posixpath.normpath(target) if target else target)
     for option in filter(None, options.split(",")):
@@ -47,10 +47,10 @@ def _with_option(mount: Mount, option: str) -> Mount:
             return replace(mount, read_only=option == "ro")
         return replace(mount, tmpfs_options=(*mount.tmpfs_options, option))
     if key in _VALUES and not re.fullmatch(_VALUES[key], value):
-        raise Invalid(f"{option!r}: a tmpfs has no such {key}")
+        raise Invalid(f"{option!r}: invalid {key} for a tmpfs")
     if key not in _VALUES:
         known = ", ".join(f"{name}=" for name in _VALUES)
-        raise Invalid(f"{option!r} is no option of a tmpfs: there are {known} and flags such as exec and ro")
+        raise Invalid(f"{option!r} is not a tmpfs option: use {known} or flags such as exec and ro")
     if key == "mode":
         return replace(mount, tmpfs_mode=int(value, 8))
     if key == "size" and (size := parse_size(value)) is not None:  # a percentage is left to the kernel
@@ -59,5 +59,5 @@ def _with_option(mount: Mount, option: str) -> Mount:
 
 
 def without_passwords(text: str) -> str:
-    """Options or a device of a share as they may be shown."""
+    """Mask the passwords in a network share's options or device."""
     return _USERINFO.sub(r"//\1:***@", _SECRET.sub(r"\1=***", text))

@@ -1,4 +1,4 @@
-"""Roles of people, as they are written: `viewer`, `operator=shop,blog`."""
+"""Parses and formats user roles: `viewer`, `operator=shop,blog`."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Grant, PersonRole
 
 ROLES: tuple[PersonRole, ...] = get_args(PersonRole)
-"""Each may all that the ones before it may."""
+"""Each role includes the permissions of those before it."""
 
 
 def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
-    """What the words say, each a role and perhaps its stacks. Raises Invalid."""
+    """Parse role texts, each a role with an optional list of stacks. Raises Invalid."""
     found: dict[Grant, None] = {}
     for text in texts:
         name, equals, stacks = text.partition("=")
@@ -23,13 +23,13 @@ def grants(texts: Iterable[str]) -> tuple[Grant, ...]:
             )
         names = [stack.strip() for stack in stacks.split(",")] if equals else [""]
         if equals and not all(names):
-            raise Invalid(f"role {text!r}: name the stacks, or leave out the = for all")
+            raise Invalid(f"role {text!r}: name the stacks, or omit the = for all stacks")
         found |= {Grant(role=ROLES[ROLES.index(name)], stack=stack): None for stack in names}
     return tuple(found)
 
 
 def written(granted: Sequence[Grant]) -> str:
-    """The inverse, the highest role first."""
+    """Format grants as `grants` parses them, highest role first."""
     words: list[str] = []
     for role in reversed(ROLES):
         stacks = [grant.stack for grant in granted if grant.role == role]

@@ -1,11 +1,10 @@
-"""Schedules of cron jobs: when the next time comes. Pure.
+"""Cron schedules: computes a job's next run time. Pure.
 
-A schedule is five fields (minute, hour, day of month, month, day of week) as in crontab(5), one of the
-macros (`@hourly` ...), or `@every DURATION`. Times are those of the schedule's time zone; a time that the
-zone's clock skips happens when it has jumped, one that it shows twice happens once, unless every hour is meant.
+A schedule is five fields (minute, hour, day of month, month, day of week) as in crontab(5), a macro (`@hourly`, ...),
+or `@every DURATION`. Times are in the schedule's time zone. A time that a clock change skips runs right after the jump,
+and a repeated time runs once, unless the schedule matches every hour.
 
-cronsim (2.9) is not used: asked within an hour that the clock repeats, it names a next time that has passed.
-"""
+cronsim (2.9) is not used, because within a repeated hour it returns a next time that has already passed."""
 
 from __future__ import annotations
 
@@ -29,7 +28,7 @@ MACROS = {
 MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 DAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 HORIZON = timedelta(days=9 * 366)
-"""A time that is not within this has no next one (the longest gap, between two 29 February, is 8 years)."""
+"""How far ahead to search for the next time. The longest gap, between two leap days, is 8 years."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +55,7 @@ class Schedule:
 
     zone: tzinfo
     every: float = 0.0
-    """Seconds, for `@every`; the rest does not apply then."""
+    """The interval in seconds for `@every`, in which case the other fields do not apply."""
     minutes: frozenset[int] = frozenset()
     hours: frozenset[int] = frozenset()
     days: frozenset[int] = frozenset()
@@ -67,7 +66,7 @@ class Schedule:
     any_weekday: bool = False
 
     def next_after(self, when: float) -> float | None:
-        """The first scheduled time later than `when` (Unix seconds); None when there is none."""
+        """Return the first scheduled time after `when` (Unix seconds), or None if there is none."""
         if self.every:
             return when + self.every
         at = datetime.fromtimestamp(when, UTC).replace(second=0, microsecond=0) + timedelta(minutes=1)
@@ -79,7 +78,7 @@ class Schedule:
             if not self._on_day(local):
                 at = self._next_day(local, at)
             elif local.hour not in self.hours or (local.fold and not self.any_hour):
-                at += timedelta(minutes=15 - local.minute % 15)  # clocks jump at quarters of an hour
+                at += timedelta(minutes=15 - local.minute % 15)  # clock changes fall on quarter hours
             elif local.minute not in self.minutes:
                 at += timedelta(minutes=1)
             else:
@@ -87,7 +86,7 @@ class Schedule:
         return None
 
     def latest_until(self, after: float, now: float) -> float | None:
-        """The last scheduled time in (after, now]; None when there is none."""
+        """Return the last scheduled time in (after, now], or None if there is none."""
         span = max(120.0, 2 * self.every)
         if self.every:
             return after + (now - after) // self.every * self.every if now >= after + self.every else None
@@ -102,7 +101,7 @@ class Schedule:
             span *= 4
 
     def _skipped_before(self, at: datetime) -> bool:
-        """Whether the zone's clock has just jumped over a scheduled time."""
+        """Return whether a clock change has just skipped a scheduled time."""
         minute = timedelta(minutes=1)
         before, now = (each.astimezone(self.zone).replace(tzinfo=None) for each in (at - minute, at))
         skipped = (before + count * minute for count in range(1, (now - before) // minute))
@@ -123,7 +122,7 @@ class Schedule:
 
 @lru_cache(maxsize=1024)
 def parse(text: str, time_zone: str = "") -> Schedule:
-    """The schedule. Raises Invalid with the field that is wrong."""
+    """Parse a schedule. Raises Invalid, naming the invalid field."""
     zone = _zone(time_zone)
     said = MACROS.get(text.strip().lower(), text.strip())
     if said.startswith("@every"):

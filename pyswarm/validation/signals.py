@@ -1,4 +1,4 @@
-"""Signal names and numbers as the Engine API takes them. Pure."""
+"""Signal names and numbers as the Engine API accepts them. Pure."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ _NAMES: Mapping[str, int] = {
     if name not in ("SIGRTMIN", "SIGRTMAX")
 }
 _RTMIN, _RTMAX = 34, 64
-"""The range of glibc and musl on Linux; the kernel's own starts at 32, which the C libraries keep."""
+"""The real-time range of glibc and musl on Linux. The kernel's starts at 32, but the C libraries reserve the first
+two."""
 
 
 def signal_number(text: str, where: str = "signal") -> int:
-    """The number of `SIGTERM`, `term`, `15` or `RTMIN+3`; Invalid for what is no signal of Linux."""
+    """Return the number of `SIGTERM`, `term`, `15` or `RTMIN+3`. Raises Invalid if it is not a Linux signal."""
     name = text.strip().upper().removeprefix("SIG")
     if name.isdecimal():
         number = int(name)
@@ -27,7 +28,7 @@ def signal_number(text: str, where: str = "signal") -> int:
         number = _NAMES.get(name, 0)
     if not 1 <= number <= _RTMAX:
         raise invalid_field(
-            (where,), f"{text!r} is no signal: write a name as `SIGTERM` or a number from 1 to 64"
+            (where,), f"{text!r} is not a signal: use a name such as `SIGTERM` or a number from 1 to 64"
         )
     return number
 

@@ -1,4 +1,4 @@
-"""Names of stacks, and words for what a deploy does to them."""
+"""Validates stack names and formats the actions of a deploy."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pyswarm.errors import Invalid
 
 
 def check_name(stack: str) -> None:
-    """Raises Invalid for what cannot name a stack."""
+    """Raise Invalid if this is not a valid stack name."""
     if not stack.strip() or set(stack) & set("'\" \t"):
         raise Invalid(f"invalid stack name: {stack!r}: use letters, digits, - and _")
 
@@ -16,7 +16,8 @@ _DONE = {"create": "Creating", "update": "Updating", "remove": "Removing"}
 
 
 def action_line(action: DeployAction) -> str:
-    """`Updating service shop_web (id: x1y2...)`, docker's line for one change; "" for none."""
+    """Return Docker's line for one change, such as `Updating service shop_web (id: x1y2...)`, or "" if nothing
+    changed."""
     if action.action == "unchanged":
         return ""
     suffix = f" (id: {action.id})" if action.action == "update" else ""

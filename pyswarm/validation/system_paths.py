@@ -1,4 +1,4 @@
-"""The paths that are hidden in a container, and those that cannot be written, unless it names its own; pure."""
+"""The paths that are masked or read-only in a container by default. Pure."""
 
 from __future__ import annotations
 
@@ -20,5 +20,5 @@ READ_ONLY: tuple[str, ...] = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys",
 
 
 def listed(text: str) -> tuple[str, ...]:
-    """Of the value of the security options `masked-paths` and `readonly-paths`: `/a:/b`."""
+    """Split the value of the security option `masked-paths` or `readonly-paths`: `/a:/b`."""
     return tuple(filter(None, text.split(":")))

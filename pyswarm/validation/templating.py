@@ -1,4 +1,4 @@
-"""Swarm's own use of Go templates: `{{.Service.Name}}` in hostnames, environments, mounts, secrets, configs."""
+"""Swarm's Go templates, such as `{{.Service.Name}}`, in hostnames, environments, mounts, secrets and configs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Expand = Callable[[FieldPath, str], str]
 
 
 def task_context(task: Task, node: Node) -> Struct:
-    """What Swarm's templates may see of a task and its node."""
+    """Return the data about a task and its node that Swarm's templates can use."""
     platform = node.description.platform
     return Struct(
         {
@@ -42,7 +42,7 @@ def task_context(task: Task, node: Node) -> Struct:
 
 
 def _expander(task: Task, node: Node, functions: Functions | None = None) -> Expand:
-    """Carries out templates of a task, within one limit for all of them."""
+    """Return a function that expands a task's templates, with one work limit for all of them."""
     context, allowance = task_context(task, node), Allowance()
 
     def expand(where: FieldPath, text: str) -> str:
@@ -57,11 +57,11 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
 
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
-    """The container spec with the templates in `hostname`, `env` and `mounts` carried out, as Swarm does, and
-    with the names of the slot's own volumes. Invalid names the field.
+    """Return the container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm, and with
+    per-slot volume names. Raises Invalid, naming the field.
 
-    Outside of Swarm braces are text, often a template for the program itself: so they are in a container made by hand,
-    and in those variables of a Compose project that name nothing of the task."""
+    Outside Swarm, braces are plain text, often a template for the application itself. They are therefore left alone in
+    a standalone container, and in a Compose project's variables that do not refer to the task."""
     spec = task.spec.container
     if task.slot_volumes:
         own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
@@ -104,7 +104,7 @@ def invalid_fields(spec: ServiceSpec) -> Sequence[FieldProblem]:
     try:
         expand_container(task, Node(id=word, description=description))
     except InvalidFields as error:
-        hint = '; braces that are text are written {{"{{"}}'
+        hint = '; write literal braces as {{"{{"}}'
         return [FieldProblem(each.path, each.text.replace(word, "x") + hint) for each in error.problems]
     return []
 
@@ -138,8 +138,8 @@ def render_payload(
     secrets: Mapping[str, Secret],
     configs: Mapping[str, Config],
 ) -> bytes:
-    """The content of a secret or config for this task: a template if its spec's `templating` says so, which
-    may also use `env "NAME"`, `secret "TARGET"` and `config "TARGET"` of the same task."""
+    """Return a secret's or config's content for this task. If its spec sets `templating`, it is expanded as a template,
+    which can also use `env "NAME"`, `secret "TARGET"` and `config "TARGET"` of the same task."""
     if item.spec.templating is None:
         return item.spec.data
     where = f"{'secret' if isinstance(item, Secret) else 'config'} {item.spec.name}"

@@ -255,7 +255,7 @@ def _named(name: str, longest: int = _OBJECT_NAME_MAX) -> Problems:
     elif not _NAME.fullmatch(name):
         yield FieldProblem(
             ("name",),
-            f"{name!r} must start and end with a letter or digit and hold only those, '-', '_', '.'",
+            f"{name!r} must start and end with a letter or digit and contain only letters, digits, '-', '_' and '.'",
         )
 
 
@@ -266,7 +266,7 @@ def _payload(spec: SecretSpec | ConfigSpec, limit: int, what: str) -> Problems:
 
 
 def _service(spec: ServiceSpec) -> Problems:
-    if spec.standalone:  # a container's name need not be one of DNS
+    if spec.standalone:  # a container's name need not be a valid DNS name
         yield from _named(re.sub(r"[-_.]\Z", "0", spec.name))
     else:
         yield from _named(spec.name, _SERVICE_NAME_MAX)
@@ -304,7 +304,7 @@ def _task(task: TaskSpec) -> Problems:
 
 
 def _container(container: ContainerSpec) -> Problems:
-    """What no node can give a container."""
+    """Yield the container settings that no node can provide."""
     for name, value, allowed in (
         ("pid", container.pids_mode, ("private", "host")),
         ("ipc", container.ipc_mode, ("private", "host", "shareable", "none")),
@@ -312,7 +312,7 @@ def _container(container: ContainerSpec) -> Problems:
         ("userns_mode", container.userns_mode, ("host",)),
     ):
         if value and value not in allowed and not (name != "userns_mode" and value.startswith(JOINING)):
-            yield FieldProblem((name,), f"{value!r} is none of {', '.join(allowed)}")
+            yield FieldProblem((name,), f"{value!r} is not one of {', '.join(allowed)}")
     named: list[tuple[Callable[[str, str], object], str, str]] = []
     if container.stop_signal:
         named.append((signal_number, "stop_signal", container.stop_signal))
@@ -326,7 +326,9 @@ def _container(container: ContainerSpec) -> Problems:
         yield FieldProblem(("storage_opt",), "the writable layer has no size limit")
     for limit in container.ulimits:
         if limit.name not in ULIMITS:
-            yield FieldProblem(("ulimits",), f"there is none called {limit.name!r}: {', '.join(ULIMITS)}")
+            yield FieldProblem(
+                ("ulimits",), f"unknown ulimit {limit.name!r}: use one of {', '.join(ULIMITS)}"
+            )
         elif limit.hard >= 0 and not 0 <= limit.soft <= limit.hard:
             yield FieldProblem(
                 ("ulimits",), f"{limit.name}: the soft limit {limit.soft} is above the hard one {limit.hard}"
@@ -385,7 +387,7 @@ def _placement(task: TaskSpec) -> Problems:
 
 
 def _may_be(text: str, start: str) -> bool:
-    """Whether the text begins so, or may once its template is carried out, which nodes do."""
+    """Return whether the text starts with `start`, or might once a node has expanded its template."""
     return text.startswith((start, "{{"))
 
 
@@ -453,7 +455,7 @@ def _mode(spec: ServiceSpec) -> Problems:
         yield FieldProblem(("mode", "replicas"), f"must be from 0 to {MAX_REPLICAS}, is {mode.replicas}")
     if mode.kind in JOB_KINDS:
         if spec.update is not None:
-            yield FieldProblem(("update_config",), "jobs are not updated in steps, they run again")
+            yield FieldProblem(("update_config",), "jobs have no rolling updates: they run again instead")
         if spec.rollback is not None:
             yield FieldProblem(("rollback_config",), "jobs cannot be rolled back")
         if spec.task.restart.condition == "any":
@@ -465,7 +467,7 @@ def _mode(spec: ServiceSpec) -> Problems:
             yield FieldProblem(("mode",), "max_concurrent and total_completions cannot be negative")
         yield from _schedule(spec.cron)
     elif spec.cron is not None:
-        yield FieldProblem(("schedule",), "only jobs (replicated-job, global-job) run by a schedule")
+        yield FieldProblem(("schedule",), "only jobs (replicated-job, global-job) can have a schedule")
     if spec.volumes_per_slot:
         yield from _own_volumes(spec)
     elif spec.volumes_move_after is not None:
@@ -489,17 +491,17 @@ def _autoscale(spec: ServiceSpec, scale: Autoscale) -> Problems:
         if share and not given:
             yield FieldProblem(
                 ("autoscale",),
-                f"a share of {name} needs to know of how much: give deploy.resources.reservations.{name} "
+                f"a percentage of {name} needs a reference amount: set deploy.resources.reservations.{name} "
                 f"or limits.{name}",
             )
     if scale.metric and scale.metric not in AUTOSCALE_METRICS:
         yield FieldProblem(
-            ("autoscale", "metric"), f"{scale.metric!r} is none of {', '.join(AUTOSCALE_METRICS)}"
+            ("autoscale", "metric"), f"{scale.metric!r} is not one of {', '.join(AUTOSCALE_METRICS)}"
         )
 
 
 def _schedule(cron: CronSchedule | None) -> Problems:
-    """That the schedule names a time that comes: one that never does would wait without a word."""
+    """Check that the schedule has a next run time. Otherwise the job would wait silently forever."""
     if cron is None:
         return
     try:
@@ -569,7 +571,8 @@ def _port(where: FieldPath, port: PortConfig) -> Problems:
 
 
 def _attachments(task: TaskSpec) -> Problems:
-    """Every node of a network is told of its members' addresses: one that cannot be read would hold them all up."""
+    """Validate the attachments' addresses. Every node on a network receives them, so a malformed one would block all of
+    those nodes."""
     for index, each in enumerate(task.networks):
         if each.mac_address and not _MAC.fullmatch(each.mac_address.replace("-", ":")):
             yield FieldProblem(
@@ -586,7 +589,7 @@ def _attachments(task: TaskSpec) -> Problems:
 
 
 def is_ip(text: str) -> bool:
-    """Of either version, and nothing else: nodes write it into their packet rules."""
+    """Return whether the text is exactly an IPv4 or IPv6 address. Nodes write it into their nftables rules."""
     try:
         ipaddress.ip_address(text)
     except ValueError:

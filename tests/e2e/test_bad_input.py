@@ -230,7 +230,7 @@ def run(environment: dict[str, str], *arguments: str, nobody: bool = False) -> t
 def test_no_cluster(shared: Cluster, tmp_path: Path) -> None:
     code, error = run(elsewhere(shared, tmp_path), "service", "ls")
     assert code == 1
-    assert "is this node in a cluster? Start one with `pyswarm init`" in error
+    assert "is this node in a cluster? Create one with `pyswarm init`" in error
     code, error = run(elsewhere(shared, tmp_path), "leave", "--force")
     assert code == 1
     assert "this node is not part of a cluster" in error

@@ -148,7 +148,7 @@ def test_the_root_is_replaced_while_the_cluster_works(swarm: LabCluster, tmp_pat
     stranger = JoinOptions(
         token=token, remote=f"{other.address}:2377", state_dir=tmp_path / "state", run_dir=tmp_path / "run"
     )
-    with pytest.raises(PermissionDenied, match="a token from before a CA rotation"):
+    with pytest.raises(PermissionDenied, match="the token predates a CA rotation"):
         joining.join(stranger)
 
 

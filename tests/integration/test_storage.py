@@ -701,7 +701,7 @@ def test_volume_records(lab: Lab) -> None:
     store = VolumeStore(lab.paths.state / "volumes")
     store.create(LocalVolume(name="v", labels={"a": "b"}))
     assert store.create(LocalVolume(name="v")).labels == {"a": "b"}
-    with pytest.raises(Invalid, match="cannot hold a volume to a `size`"):
+    with pytest.raises(Invalid, match="cannot limit a volume's `size`"):
         store.create(LocalVolume(name="w", options={"size": "10m"}))
     record = lab.paths.state / "volumes" / "v" / "volume.json"
     assert json.loads(record.read_text())["name"] == "v"

@@ -703,7 +703,7 @@ def test_a_base_that_cannot_be_built_first(stack, other):
 def test_a_template_that_no_node_can_carry_out_is_refused_at_its_line(stack, tmp_path):
     text = "services:\n  w:\n    image: x\n    environment: {T: '%s'}\n"
     assert stack(text % '{{.Node.Hostname}} {{"{{"}}.Message}}').services
-    with pytest.raises(ComposeErrors, match=r"compose.yml:4:.*Message.*braces that are text"):
+    with pytest.raises(ComposeErrors, match=r"compose.yml:4:.*Message.*write literal braces"):
         stack(text % "{{.Message}}")
     project = load_project([tmp_path / "compose.yml"], environ={}, project_name="p")
     assert convert_stack(project, "p", one_machine=True).services, "to docker compose they are text"

@@ -60,7 +60,7 @@ def root(
 OTHER_NAMES = x509.NameConstraints([x509.DNSName("example.org")], None)
 REFUSED: dict[str, tuple[Callable[[], pki.KeyPair], str]] = {
     "may not sign": (lambda: root(usage(signs=False)), "keyCertSign"),
-    "a day of life": (lambda: root(days=1), "a year at least"),
+    "a day of life": (lambda: root(days=1), "at least a year"),
     "from tomorrow on": (lambda: root(begins=1), "not valid before"),
     "below another": (lambda: root(issuer="a parent"), "not signed by its own key"),
     "for mail alone": (

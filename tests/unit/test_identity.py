@@ -210,7 +210,7 @@ async def test_a_renewal_that_is_handed_on_is_the_callers(ca: Ca) -> None:
         assert (await own.unary("CA.Renew", request)).node_id == "n1"
         forger = connect(f"127.0.0.1:{port}")
         forger._metadata = ((FORWARDED_KEY, "1"), (FOR_KEY, "root m2 c1"))  # pyright: ignore[reportPrivateUsage]
-        with pytest.raises(PermissionDenied, match="handed on"):
+        with pytest.raises(PermissionDenied, match="cannot be forwarded"):
             await forger.unary("CA.Renew", request)
         for stub in (*stubs, own):
             await stub.close()

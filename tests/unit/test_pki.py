@@ -117,7 +117,7 @@ def test_request_must_prove_possession_of_a_good_key() -> None:
     der[-1] ^= 1
     body = base64.encodebytes(bytes(der))
     broken = b"-----BEGIN CERTIFICATE REQUEST-----\n" + body + b"-----END CERTIFICATE REQUEST-----\n"
-    with pytest.raises(Invalid, match="signature does not fit"):
+    with pytest.raises(Invalid, match="signature does not match"):
         pki.check_request(broken)
     weak = rsa.generate_private_key(public_exponent=65537, key_size=1024)
     request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).sign(weak, hashes.SHA256())
@@ -157,7 +157,7 @@ def test_check_root_says_what_is_wrong() -> None:
     pki.check_root(ROOT, NOW)
     with pytest.raises(Invalid, match="do not belong together"):
         pki.check_root(KeyPair(ROOT.cert, pki.new_key()), NOW)
-    with pytest.raises(Invalid, match="ended on 2043"):
+    with pytest.raises(Invalid, match="expired on 2043"):
         pki.check_root(ROOT, NOW + 21 * 365 * DAY)
     with pytest.raises(Invalid, match="CA:TRUE"):
         pki.check_root(pki.issue(ROOT, MANAGER, NOW), NOW)

@@ -323,7 +323,7 @@ def test_all_ports_of_the_image_are_published_when_asked_for() -> None:
         ({"PortBindings": {"http": []}}, "invalid port"),
         ({"PortBindings": {"80/tcp": [{"HostPort": "80-90"}]}}, 'invalid port specification: "80-90"'),
         ({"RestartPolicy": {"Name": "often"}}, "'often': no, always"),
-        ({"Tmpfs": {"/run": "mode=9"}}, "a tmpfs has no such mode"),
+        ({"Tmpfs": {"/run": "mode=9"}}, "invalid mode for a tmpfs"),
     ],
 )
 def test_mistakes_name_the_field(host: dict[str, Any], message: str) -> None:

@@ -441,6 +441,6 @@ async def test_who_waits_on_a_channel_that_is_closed_is_told_and_not_cancelled(s
 async def test_who_gets_no_answer_is_told_in_words() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         stub = Stub(channel(f"ipv4:127.0.0.1:{server.getsockname()[1]}"), 0.2)
-        with pytest.raises(Unavailable, match="no answer came in time"):
+        with pytest.raises(Unavailable, match="the request timed out"):
             await stub.unary("Control.Info", Empty(), wait=True)
         await stub.close()

@@ -93,9 +93,9 @@ BAD: list[tuple[ServiceSpec, str]] = [
     (container(image="Nginx"), "image: 'Nginx' is not a valid reference"),
     (container(image="a b"), "image: 'a b'"),
     (container(stop_grace_period=-1.0), "stop_grace_period"),
-    (container(stop_signal="SIGTREM"), "stop_signal: 'SIGTREM' is no signal"),
-    (container(cap_add=("net_admin", "NETADMIN")), "cap_add: 'NETADMIN' is no Linux capability"),
-    (container(cap_drop=("all", "MKNODE")), "cap_drop: 'MKNODE' is no Linux capability"),
+    (container(stop_signal="SIGTREM"), "stop_signal: 'SIGTREM' is not a signal"),
+    (container(cap_add=("net_admin", "NETADMIN")), "cap_add: 'NETADMIN' is not a Linux capability"),
+    (container(cap_drop=("all", "MKNODE")), "cap_drop: 'MKNODE' is not a Linux capability"),
     (limits(nano_cpus=1), r"resources\.limits\.cpus"),
     (limits(memory=1024), r"resources\.limits\.memory: must be at least 4 MiB"),
     (reserved(memory=9 << 20), r"resources\.reservations\.memory: more than the limit"),
@@ -134,14 +134,17 @@ BAD: list[tuple[ServiceSpec, str]] = [
     (container(healthcheck=Healthcheck(interval=0.0001)), r"healthcheck\.interval: at least 1 ms"),
     (replace(GOOD, mode=ServiceMode(replicas=-1)), r"mode\.replicas"),
     (replace(GOOD, mode=ServiceMode(replicas=10**9)), r"mode\.replicas: must be from 0 to"),
-    (replace(JOB, update=UpdateConfig()), "update_config: jobs are not updated"),
+    (replace(JOB, update=UpdateConfig()), "update_config: jobs have no rolling updates"),
     (replace(JOB, rollback=UpdateConfig()), "rollback_config: jobs cannot be rolled back"),
     (replace(GOOD, mode=JOB.mode), r"restart_policy\.condition: a job completes"),
     (replace(JOB, mode=ServiceMode(kind="replicated-job", max_concurrent=-1)), "max_concurrent"),
     (replace(GOOD, autoscale=Autoscale(min=5, max=2)), "autoscale: min"),
-    (replace(GOOD, autoscale=Autoscale(cpu=0.5)), "autoscale: a share of cpus needs"),
-    (replace(GOOD, autoscale=Autoscale(memory=0.5)), "autoscale: a share of memory needs"),
-    (replace(GOOD, autoscale=Autoscale(metric="queue", target=1.0)), "autoscale.metric: 'queue' is none of"),
+    (replace(GOOD, autoscale=Autoscale(cpu=0.5)), "autoscale: a percentage of cpus needs"),
+    (replace(GOOD, autoscale=Autoscale(memory=0.5)), "autoscale: a percentage of memory needs"),
+    (
+        replace(GOOD, autoscale=Autoscale(metric="queue", target=1.0)),
+        "autoscale.metric: 'queue' is not one of",
+    ),
     (replace(JOB, cron=CronSchedule(schedule="99 * * * *")), "minute '99' is not from 0 to 59"),
     (replace(JOB, cron=CronSchedule(schedule="@daily", time_zone="Mars/Base")), "Mars/Base"),
     (replace(JOB, cron=CronSchedule(schedule="@daily", history=-1)), "history cannot be negative"),
@@ -213,14 +216,14 @@ def test_all_problems_are_told_at_once() -> None:
         (
             validate.network,
             NetworkSpec(name="n", driver=Driver(name="macvlan", options={"macvlan_mode": "l2"})),
-            "'l2' is none of bridge, private, vepa, passthru",
+            "'l2' is not one of bridge, private, vepa, passthru",
         ),
         (validate.volume, VolumeSpec(name=".."), "name"),
         (validate.volume, VolumeSpec(name="v", driver=Driver(name="nfs")), "driver: 'nfs'"),
         (
             validate.volume,
             VolumeSpec(name="v", driver=Driver(options={"size": "1g"})),
-            "cannot hold a volume to",
+            "cannot limit a volume's",
         ),
         (validate.secret, SecretSpec(name="s", data=b""), "holds 1 to 512000 bytes"),
         (validate.secret, SecretSpec(name="s", data=b"x" * 512_001), "holds 1 to 512000 bytes"),
@@ -274,5 +277,5 @@ def test_a_tag_is_of_ascii_as_for_nodes_and_compose_files() -> None:
     "text", ["{{ 'jinja' }}", "{{''}}", "{{0x_}}", '{{"\\U99999999"}}', '{{printf "%c" -1}}']
 )
 def test_braces_with_what_is_no_value_of_go_are_refused_with_the_way_out(text: str) -> None:
-    with pytest.raises(Invalid, match=r"env\[0\]: template: .*braces that are text are written"):
+    with pytest.raises(Invalid, match=r"env\[0\]: template: .*write literal braces as"):
         validate.service(container(env=(f"A={text}",)))

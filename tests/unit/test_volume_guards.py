@@ -61,7 +61,7 @@ async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot
             with pytest.raises(Conflict, match="in use by the backups"):
                 await client.remove("secret", "bk")
             data = await client.get(Volume, "data")
-            with pytest.raises(Invalid, match="has no name"):
+            with pytest.raises(Invalid, match="no backup specified"):
                 await client.restore(data, "", "n2")
             with pytest.raises(Conflict, match="another change interrupted it"):
                 await arrived(client, replace(data, move=VolumeMove(to="n2", group="v", snapshot="latest")))

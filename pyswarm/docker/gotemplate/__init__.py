@@ -1,14 +1,13 @@
-"""Go's text/template, as far as people type it after docker's `--format`.
+"""An implementation of Go's text/template for Docker's `--format`.
 
-All of the language is here: fields, chains, pipelines, variables, `if`, `range`, `with`, `define`,
-`template`, `block`, `break`, `continue`, comments, trim markers, the predefined functions, and docker's own
-(`json join split title lower upper pad truncate`). Errors carry Go's wording and positions, so that scripts
-and people meet the message they know. The language: https://pkg.go.dev/text/template
+The whole language is supported: fields, chains, pipelines, variables, `if`, `range`, `with`, `define`, `template`,
+`block`, `break`, `continue`, comments, trim markers, the predefined functions, and Docker's own (`json join split title
+lower upper pad truncate`). Errors have Go's wording and positions, so that scripts and users see the messages that they
+know. Language reference: https://pkg.go.dev/text/template
 
-Data are plain Python values. A `dict` is a Go map (a missing key prints `<no value>`), a `Struct` is a Go
-struct (an unknown field is an error), a callable in either is a method, `Time` and `Duration` print as Go
-prints them and stay string and number in JSON.
-"""
+Data consists of plain Python values. A `dict` is a Go map (a missing key prints `<no value>`), a `Struct` is a Go
+struct (an unknown field is an error), and a callable in either is a method. `Time` and `Duration` print as in Go, and
+remain a string and a number in JSON."""
 
 from __future__ import annotations
 
@@ -44,7 +43,7 @@ __all__ = [
 
 
 _LATER = {"Template": "executor", "render": "executor", "HEADER_FUNCTIONS": "functions"}
-"""The language itself is imported when somebody uses it: most commands only print values."""
+"""Names imported lazily, since most commands only print values and never need the template engine."""
 
 
 def __getattr__(name: str) -> Any:  # Any: a class, a function or a mapping

@@ -1,4 +1,4 @@
-"""Walks a parsed template over data and writes what it says."""
+"""Executes a parsed template against data."""
 
 from __future__ import annotations
 
@@ -54,14 +54,14 @@ _TOO_DEEP = "template: nested too deeply"
 
 
 class Allowance:
-    """The work that is left to templates which a daemon carries out for somebody else."""
+    """The remaining work budget for templates that a daemon executes on a user's behalf."""
 
     def __init__(self) -> None:
         self._steps = STEPS
         self._characters = LONGEST
 
     def spend(self, values: Sequence[Value]) -> None:
-        """One step, which reads or writes these. Raises TemplateError."""
+        """Charge one step that reads or writes these values. Raises TemplateError when the budget is spent."""
         self._steps -= 1
         self._characters -= sum(len(each) for each in values if isinstance(each, (str, list)))
         if self._steps < 0:
@@ -80,7 +80,7 @@ class Template:
         strict: bool = False,
         functions: Mapping[str, Callable[..., Value]] | None = None,
     ) -> None:
-        """`strict`: a missing key of a map is an error (docker's `inspect`), not `<no value>`."""
+        """With `strict`, a missing map key is an error, as in `docker inspect`, instead of `<no value>`."""
         self.source = source
         self.strict = strict
         self.functions = FUNCTIONS if functions is None else {**FUNCTIONS, **functions}
@@ -92,7 +92,7 @@ class Template:
         self.templates = parser.templates
 
     def execute(self, data: Value, allowance: Allowance | None = None) -> str:
-        """The text for `data`. Raises TemplateError."""
+        """Render the template for `data`. Raises TemplateError."""
         try:
             return _Executor(self, allowance).run(data)
         except RecursionError:
@@ -100,7 +100,7 @@ class Template:
 
 
 def render(source: str, data: Value, *, strict: bool = False) -> str:
-    """`source` executed over `data`."""
+    """Parse `source` and render it for `data`."""
     return Template(source, strict=strict).execute(data)
 
 
@@ -239,7 +239,7 @@ class _Executor:
         return self._access(node, [], _NOTHING, dot, scope)
 
     def _access(self, node: Node, args: list[Node], final: Value, dot: Value, scope: Scope) -> Value:
-        """A field, variable or chain, its last name called with the arguments if it is a method."""
+        """Evaluate a field, variable or chain. If its last name is a method, call it with the arguments."""
         if isinstance(node, Field):
             value, names = dot, node.names
         elif isinstance(node, Variable):
@@ -332,7 +332,7 @@ def _lookup(scope: Scope, name: str) -> Value:
 
 
 def _set(scope: Scope, name: str, value: Value, assign: bool) -> None:
-    """`=` gives the innermost variable of that name the value, `:=` makes a new one."""
+    """Set a variable: `=` assigns to the innermost variable of that name, and `:=` declares a new one."""
     if not assign:
         scope.append((name, value))
         return

@@ -1,4 +1,4 @@
-"""The functions that templates call: Go's own, and docker's."""
+"""The functions available to templates: Go's built-in ones and Docker's."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from pyswarm.docker.gotemplate.values import (
 
 
 class CallError(Exception):
-    """A function refused its arguments; the executor adds which and where."""
+    """A function rejected its arguments. The executor adds the function's name and position."""
 
 
 LONGEST = 8_000_000
-"""Characters that a call may make of few."""
+"""Maximum number of characters that a function call may produce."""
 
 
 def _room(characters: int) -> None:
@@ -110,7 +110,7 @@ def _lt(left: Value, right: Value) -> bool:
 
 
 def _print(*values: Value) -> str:
-    """fmt.Sprint: a space between two operands of which neither is a string."""
+    """Implement fmt.Sprint, which puts a space between two operands if neither is a string."""
     out = ""
     for index, value in enumerate(values):
         if index and not isinstance(value, str) and not isinstance(values[index - 1], str):
@@ -123,7 +123,7 @@ _VERB = re.compile(r"%([-+# 0]*)(\d+|\*)?(?:\.(\d+)?)?([a-zA-Z%])")
 
 
 def _printf(pattern: Value, *values: Value) -> str:
-    """fmt.Sprintf, as far as its verbs apply to strings, numbers, booleans, lists and maps."""
+    """Implement fmt.Sprintf for the verbs that apply to strings, numbers, booleans, lists and maps."""
     if not isinstance(pattern, str):
         raise TypeError
     rest = list(values)
@@ -325,4 +325,4 @@ HEADER_FUNCTIONS: Mapping[str, Callable[..., Value]] = {
     "split": _header_split,
     "join": _header_join,
 }
-"""The same names over a table's header, which none of them may change."""
+"""Versions of the same functions for a table's header, which they leave unchanged."""

@@ -1,4 +1,4 @@
-"""A template as tokens."""
+"""Splits a template into tokens."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class Lexer:
             self.tokens.append(Token("text", text, pos))
 
     def _closing(self, pos: int) -> tuple[int, bool] | None:
-        """Where the action ends if it ends at `pos`, and whether the text after it is trimmed."""
+        """If the action closes at `pos`, return the index after it and whether the following text is trimmed."""
         if self.source.startswith("}}", pos):
             return pos + 2, False
         if self.source[pos : pos + 1] in tuple(_SPACE) and self.source.startswith("-}}", pos + 1):

@@ -1,4 +1,4 @@
-"""Tokens to the tree, with Go's errors."""
+"""Parses tokens into a tree, with Go's error messages."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from pyswarm.docker.gotemplate.tree import (
 
 
 class Parser:
-    """Recursive descent over the tokens, after Go's text/template/parse."""
+    """A recursive descent parser, modeled on Go's text/template/parse."""
 
     def __init__(self, source: str, functions: frozenset[str]) -> None:
         self.lexer = Lexer(source)
@@ -62,7 +62,8 @@ class Parser:
         return self._peek()
 
     def _list(self, top: bool = False) -> tuple[list[Node], Node | None]:
-        """Nodes up to `{{end}}` or `{{else}}`, which is returned as a node (None: end of input)."""
+        """Parse nodes up to `{{end}}` or `{{else}}`, and return them with that terminator (None at the end of
+        input)."""
         nodes: list[Node] = []
         while True:
             token = self._next()
@@ -194,7 +195,7 @@ class Parser:
             pipe.commands.append(self._command())
 
     def _declaration(self, context: str) -> tuple[list[str], bool]:
-        """`$x := `, `$x = ` or `$i, $e := ` at the start of a pipeline."""
+        """Parse `$x := `, `$x = ` or `$i, $e := ` at the start of a pipeline."""
         start, names = self.at, list[str]()
         while self._skip_space().kind == "variable":
             names.append(self._next().text)
@@ -266,7 +267,7 @@ class Parser:
         self._next()
         try:
             return make(self, token)
-        except (ValueError, OverflowError):  # of a literal
+        except (ValueError, OverflowError):  # an invalid literal
             self.fail(
                 f"malformed {'character constant' if token.kind == 'char' else token.kind}: {token.text}"
             )

@@ -1,4 +1,4 @@
-"""The parsed template: its nodes."""
+"""The node types of a parsed template."""
 
 from __future__ import annotations
 

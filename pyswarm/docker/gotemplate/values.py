@@ -1,4 +1,4 @@
-"""What templates work on, and how Go prints it."""
+"""The values that templates operate on, and how Go prints them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Value = Any
 
 
 class TemplateError(Invalid):
-    """The template is malformed, or asks for something that the data does not have. Go's message."""
+    """The template is malformed or refers to missing data. The message is Go's."""
 
 
 class Struct(dict[str, Value]):
@@ -34,8 +34,8 @@ class Struct(dict[str, Value]):
 
 
 class Row(Struct):
-    """A struct that marshals itself through Go's encoder: its JSON has `<`, `>` and `&` escaped. Docker's rows
-    of `ls` are such."""
+    """A struct with its own JSON marshaling, which escapes `<`, `>` and `&`, like the rows of Docker's `ls`
+    commands."""
 
     __slots__ = ()
 
@@ -60,7 +60,7 @@ class Duration(int):
 
 
 class _NoValue:
-    """Go's invalid reflect.Value: what a missing key of a map gives."""
+    """Go's invalid reflect.Value, which a missing map key yields."""
 
     def __repr__(self) -> str:
         return "<no value>"
@@ -74,14 +74,15 @@ def pairs(value: Mapping[str, Value]) -> list[tuple[str, Value]]:
 
 
 def truth(value: Value) -> bool:
-    """Go's truth: not false, zero, nil or empty; structs are always true."""
+    """Return a value's truth in Go templates: false, zero, nil and empty values are false, and structs are always
+    true."""
     if isinstance(value, Struct):
         return True
     return value is not NO_VALUE and bool(value)
 
 
 def printed(value: Value) -> str:
-    """A value as Go's fmt.Print prints it (`%v`)."""
+    """Format a value as Go's fmt.Print does (`%v`)."""
     if value is NO_VALUE or value is None:
         return "<no value>" if value is NO_VALUE else "<nil>"
     if isinstance(value, bool):
@@ -103,7 +104,7 @@ def printed(value: Value) -> str:
 
 
 def _float(value: float) -> str:
-    """Go's %v of a float64: the shortest digits, an exponent below 1e-4 and from 1e21."""
+    """Format a float64 as Go's %v does: the fewest digits, with an exponent below 1e-4 and from 1e21."""
     if value != value or value in (float("inf"), float("-inf")):
         return {"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"}[str(value)]
     if value and not 1e-4 <= abs(value) < 1e21:
@@ -113,7 +114,7 @@ def _float(value: float) -> str:
 
 
 def to_json(value: Value, indent: int | None = None) -> str:
-    """JSON as Go's encoder writes it without HTML escapes: maps by sorted key, structs in field order."""
+    """Encode JSON as Go does without HTML escaping: maps sorted by key, and structs in field order."""
     separators = (",", ": ") if indent else (",", ":")
     import json
 
