@@ -12,6 +12,7 @@ from pyswarm.api.node_commands import DiskUse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.node_client import ask
+from pyswarm.status.data_loss import removal_warnings
 from web.request import Call, Route, answer
 
 
@@ -45,6 +46,13 @@ async def set_labels(call: Call) -> web.StreamResponse:
     if not all(key.strip() and isinstance(value, str) for key, value in labels.items()):
         raise Invalid("labels: each has a name, and a text as its value")
     return await _change(call, labels=labels)
+
+
+async def removal(call: Call) -> web.StreamResponse:
+    """Return the warnings about volumes that removing the node would give."""
+    client, node = call.client, await call.named(Node)
+    warnings = removal_warnings(node, await client.nodes(), await client.volumes(), await client.services())
+    return answer({"warnings": warnings})
 
 
 async def remove(call: Call) -> web.StreamResponse:
@@ -81,6 +89,7 @@ ROUTES = (
     Route("POST", "/api/nodes/{id}/availability", set_availability, needs="admin"),
     Route("POST", "/api/nodes/{id}/role", set_role, needs="admin"),
     Route("POST", "/api/nodes/{id}/labels", set_labels, needs="admin"),
+    Route("GET", "/api/nodes/{id}/removal", removal, needs="admin"),
     Route("DELETE", "/api/nodes/{id}", remove, needs="admin"),
     Route("GET", "/api/nodes/{id}/disk", disk),
     Route("GET", "/api/join", join_commands, needs="admin"),

@@ -16,6 +16,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import health
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.data_loss import removal_warnings
 from pyswarm.status.health import Health
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
@@ -238,6 +239,11 @@ def node(found: Node, cluster: Cluster) -> Answer:
             f"Run `pyswarm start` and `pyswarm doctor` on {name}. "
             f"If it is gone permanently, run `pyswarm node rm --force {ref}`."
         )
+        known = cluster.known
+        at_stake = removal_warnings(
+            found, list(known.nodes.values()), cluster.volumes, list(known.services.values())
+        )
+        said += [f"{each}." for each in at_stake]
     said += [_sentence(each) for each in state.reasons if each.code == Code.MANAGER_UNREACHABLE]
     for finding in found.description.findings:
         said.append(_sentence(finding.text))

@@ -212,6 +212,14 @@ async def test_nodes_are_changed(tmp_path):
         assert node.spec == replace(NODE.spec, availability="drain", labels={"disk": "ssd"})
 
 
+async def test_removing_a_node_warns_of_the_only_copy_of_a_volume(tmp_path):
+    volume = Volume(id="v1", spec=VolumeSpec(name="data"), node_id="n1")
+    async with page_over(tmp_path, NODE, volume) as page:
+        assert await page("GET", "/api/nodes/n1/removal") == {
+            "warnings": ["atlas has the only copy of volume data"]
+        }
+
+
 async def test_networks_secrets_and_configs_come_and_go(tmp_path):
     async with page_over(tmp_path) as page:
         for kind in ("networks", "secrets", "configs"):

@@ -15,11 +15,19 @@ import { View } from "./view.js";
 const availabilityOf = (node) => node.spec.availability ?? "active";
 const roleOf = (node) => node.spec.role ?? "worker";
 const tasksOn = (node) => cluster.tasksOn(node.id).filter(alive);
+const volumesOn = (node) => cluster.all("volume").filter((volume) => volume.node_id === node.id);
+
+/** Whether the task mounts a volume that lives on its node, so that its successor cannot simply start elsewhere. */
+function boundToNode(task, node) {
+  const names = new Set(volumesOn(node).map((volume) => volume.spec.name));
+  const mounts = cluster.get("service", task.service_id)?.spec.task?.container?.mounts ?? [];
+  return mounts.some((mount) => names.has(mount.source) || names.has(`${mount.source}.${task.slot}`));
+}
 
 customElements.define(
   "view-nodes",
   class extends View {
-    watches = ["node", "task", "said", "figures"];
+    watches = ["node", "task", "volume", "said", "figures"];
     ticks = true;
     #disks = {};
 
@@ -119,6 +127,7 @@ customElements.define(
                 ["Machine", [about.os_name, about.platform?.architecture, about.kernel].filter(Boolean).join(" · ")],
                 ["pyswarm", about.engine_version],
                 ["Devices", (about.devices ?? []).join(", ")],
+                ["Volumes", volumesOn(node).length > 0 && volumesOn(node).map((volume) => h("p", { key: volume.id }, h("a", { class: "break", href: linkTo.volume(volume) }, volume.spec.name), !volume.copies?.length && h("span", { class: "muted" }, " (only copy)")))],
                 ["Labels", this.#labels(node)],
                 ["Events", h("a", { href: `/events?of=${encodeURIComponent(nameOf(node))}` }, "What happened to it")],
               ]),
@@ -141,7 +150,7 @@ customElements.define(
                       "tr",
                       { key: task.id },
                       h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
-                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !wanted(task) && h("span", { class: "muted" }, " goes elsewhere")),
+                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !wanted(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " waits for its volume" : " is being rescheduled")),
                       h("td", { "data-label": "For", class: "muted" }, since(task.status?.timestamp)),
                     ),
                   ),
@@ -230,7 +239,11 @@ async function turn(node) {
 }
 
 async function removeNode(node) {
-  const yes = await confirm(`Remove ${nameOf(node)}?`, { text: "For a machine that does not come back: the cluster forgets it, and starts its tasks elsewhere.", yes: "Remove", danger: true });
+  const found = await act("GET", `/api/nodes/${node.id}/removal`);
+  if (!found) return;
+  const rescheduled = found.warnings.length ? "Tasks without a volume on it start on other nodes." : "Its tasks start on other nodes.";
+  const text = `For a machine that will not come back: the cluster forgets it. ${rescheduled}`;
+  const yes = await confirm(`Remove ${nameOf(node)}?`, { text, warnings: found.warnings, yes: "Remove", danger: true });
   if (yes && (await act("DELETE", `/api/nodes/${node.id}?force=1`, undefined, `${nameOf(node)} is removed.`))) go("/nodes");
 }
 

@@ -72,10 +72,11 @@ export function dialog(title, content, { wide = false } = {}) {
 }
 
 /** Whether it is to be done: `await confirm("Remove shop_web?", {text: "...", yes: "Remove", danger: true})`. */
-export async function confirm(question, { text = "", yes = "Yes", danger = false } = {}) {
+export async function confirm(question, { text = "", warnings = [], yes = "Yes", danger = false } = {}) {
   return Boolean(
     await dialog(question, (close) => [
       text && h("p", {}, text),
+      warnings.map((warning) => h("p", { class: "bad-text above" }, `${warning}.`)),
       h(
         "div",
         { class: "row end" },
