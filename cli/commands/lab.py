@@ -59,6 +59,13 @@ def lab() -> None:
 )
 @click.option("--subnet", default="198.18.97.0/24", show_default=True, help="The machines' network.")
 @click.option("--internet", is_flag=True, help="Let the machines reach the internet through this one.")
+@click.option(
+    "--private-dir",
+    "private_dirs",
+    metavar="PATH",
+    multiple=True,
+    help="Give each machine its own copy of this directory, and hide the machines' files from each other.",
+)
 @click.option("--no-join", is_flag=True, help="Only make the machines: no cluster.")
 def up(
     name: str,
@@ -67,6 +74,7 @@ def up(
     workers: int,
     subnet: str,
     internet: bool,
+    private_dirs: tuple[str, ...],
     no_join: bool,
 ) -> None:
     """Make the machines, and a cluster of them."""
@@ -79,6 +87,7 @@ def up(
         workers=workers,
         subnet=subnet,
         internet=internet,
+        private_dirs=private_dirs,
         join=not no_join,
     )
     click.echo(_table(made, "", False), nl=False)

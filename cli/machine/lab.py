@@ -16,6 +16,7 @@ import ipaddress
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -59,6 +60,13 @@ class Machine:
     link: str
     """The bridge's end of its cable."""
     directory: Path
+    private_dirs: Sequence[str] = ()
+    """Directories of which it has its own copy. With any, it has its own mount namespace."""
+
+    @property
+    def mount_namespace(self) -> Path:
+        """The kernel keeps a mount namespace only at a path that does not propagate into it."""
+        return self.directory.parent / "namespaces" / self.name
 
     @property
     def role(self) -> str:
@@ -99,7 +107,11 @@ class Machine:
             arguments = ["-m", "pyswarm.cli.main", *arguments]
             program = self.python
         inside = [f"--net={self.directory / 'net'}", f"--uts={self.directory / 'uts'}"]
-        return ["nsenter", *inside, "--", program, *arguments]
+        if not self.private_dirs:
+            return ["nsenter", *inside, "--", program, *arguments]
+        # Entering a mount namespace resets the working directory.
+        enter = shlex.join(["nsenter", *inside, f"--mount={self.mount_namespace}", "--", "env", "-C"])
+        return ["sh", "-c", f'exec {enter} "$PWD" "$@"', "sh", program, *arguments]
 
     def exec(self, *command: str, timeout: float = 240.0) -> subprocess.CompletedProcess[str]:
         """Run a command on this machine; its output as text, whether it failed or not."""
@@ -227,6 +239,8 @@ class Lab:
     managers: int
     workers: int
     internet: bool = False
+    private_dirs: Sequence[str] = ()
+    """Directories of which each machine has its own copy."""
     forwarding: str = ""
     """What ip_forward was before this lab set it; "" when it did not."""
 
@@ -256,6 +270,7 @@ class Lab:
                 address=str(network[number + 1]),
                 link=f"{self.name}-{name}",
                 directory=self.directory / name,
+                private_dirs=self.private_dirs,
             )
             for number, name in enumerate(names)
         )
@@ -293,6 +308,7 @@ class Lab:
         internet: bool = False,
         join: bool = True,
         init_flags: Sequence[str] = (),
+        private_dirs: Sequence[str] = (),
     ) -> Lab:
         """Make the machines, start a cluster on the first and let the others join. Whatever fails takes the
         lab down again. Without `join`, the machines are bare. `init_flags` are more flags of `pyswarm init`."""
@@ -300,6 +316,7 @@ class Lab:
         _check_machine()
         _check_sizes(managers, workers, subnet)
         directory = _place(name, directory)
+        private_dirs = _checked_private_dirs(private_dirs, directory)
         if (directory / "lab.json").exists():
             raise Conflict(f"lab {name} is up already: `pyswarm lab down` first")
         lab = cls(
@@ -309,6 +326,7 @@ class Lab:
             managers=managers,
             workers=workers,
             internet=internet,
+            private_dirs=private_dirs,
             forwarding=_FORWARDING.read_text().strip() if internet else "",
         )
         try:
@@ -332,10 +350,42 @@ class Lab:
         if self.internet:
             self._open_internet()
         for machine in self.machines:
+            machine.directory.mkdir()
+        if self.private_dirs:
+            self._separate_files()
+        for machine in self.machines:
             self._make(machine, prefix)
 
+    def _separate_files(self) -> None:
+        """Give each machine a mount namespace with its own copy of the private directories, in which the other
+        machines' directories are empty. Mounts below its own directory stay visible to the host, and the reverse."""
+        namespaces = self.machines[0].mount_namespace.parent
+        namespaces.mkdir()
+        _call("mount", "--bind", "--make-private", str(namespaces), str(namespaces))
+        for machine in self.machines:
+            _call("mount", "--bind", "--make-private", str(machine.directory), str(machine.directory))
+            _call("mount", "--make-shared", str(machine.directory))
+        for machine in self.machines:
+            machine.mount_namespace.touch()
+            _call("unshare", f"--mount={machine.mount_namespace}", "--propagation", "unchanged", "true")
+            inside = ("nsenter", f"--mount={machine.mount_namespace}", "--")
+            for path in (
+                str(self.directory),
+                *self.private_dirs,
+            ):  # or the changes below would reach the host
+                parent = _call(
+                    "findmnt", "--noheadings", "--first-only", "--output", "TARGET", "--target", path
+                )
+                _call(*inside, "mount", "--make-slave", parent.rstrip("\n"))
+            for other in (str(each.directory) for each in self.machines if each != machine):
+                _call(*inside, "umount", other)
+                _call(*inside, "mount", "-t", "tmpfs", "-o", "ro", "none", other)
+            for number, path in enumerate(self.private_dirs):
+                own = machine.directory / f"private{number}"
+                _call("cp", "--archive", path, str(own))
+                _call(*inside, "mount", "--bind", "--make-private", str(own), path)
+
     def _make(self, machine: Machine, prefix: int) -> None:
-        machine.directory.mkdir()
         net, uts = machine.directory / "net", machine.directory / "uts"
         net.touch()
         uts.touch()
@@ -466,6 +516,16 @@ def _check_machine() -> None:
     for program, package in _PROGRAMS.items():
         if shutil.which(program) is None:
             raise MissingProgram(program, package, "the lab's machines are made with it")
+
+
+def _checked_private_dirs(paths: Sequence[str], lab: Path) -> tuple[str, ...]:
+    resolved = sorted({Path(path).resolve() for path in paths})
+    for path in resolved:
+        if not path.is_dir():
+            raise Invalid(f"private directory {path} does not exist: create it first")
+        if lab.resolve().is_relative_to(path):
+            raise Invalid(f"private directory {path} contains the lab itself ({lab}): choose another one")
+    return tuple(map(str, resolved))
 
 
 def _check_sizes(managers: int, workers: int, subnet: str) -> None:

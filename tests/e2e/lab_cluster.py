@@ -26,7 +26,7 @@ SERVE = ("httpd", "-f", "-p", "80", "-h", "/www")
 class LabCluster(Cluster):
     """The cluster that a lab's machines make. Made bare: `init` starts it, `join` lets machines in."""
 
-    def __init__(self, letter: str, managers: int, workers: int) -> None:
+    def __init__(self, letter: str, managers: int, workers: int, private_dirs: Sequence[str] = ()) -> None:
         """`letter`: see `tests.lane.lab`; each module has its own."""
         name, subnet = lane.lab(letter)
         self.directory = Path(tempfile.mkdtemp(prefix="pslab-", dir="/var/tmp"))
@@ -37,6 +37,7 @@ class LabCluster(Cluster):
             workers=workers,
             subnet=subnet,
             join=False,
+            private_dirs=private_dirs,
         )
         self.first = self.lab.machines[0]
         self.state, self.run = self.first.state, self.first.run

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.machine.lab import Machine
+from cli.machine.lab import Lab, Machine
+from tests import lane
 
 pytestmark = pytest.mark.root
 
@@ -29,3 +30,25 @@ def test_a_power_cut_ends_what_is_frozen(tmp_path: Path) -> None:
     finally:
         group.rmdir()
         group.parent.rmdir()
+
+
+def test_machines_with_private_directories_share_no_files(tmp_path: Path, monkeypatch) -> None:
+    project = tmp_path / "project"
+    project.mkdir()
+    (project / "given").touch()
+    monkeypatch.chdir(project)
+    name, subnet = lane.lab("n")
+    lab = Lab.up(
+        name=name, directory=tmp_path / "lab", subnet=subnet, workers=1, join=False, private_dirs=["."]
+    )
+    try:
+        first, second = Lab.load(name, lab.directory).machines
+        assert first.exec("touch", "written", str(first.directory / "own")).returncode == 0
+        assert first.exec("ls").stdout.split() == ["given", "written"]
+        assert second.exec("ls").stdout.split() == ["given"]
+        assert second.exec("ls", str(first.directory)).stdout == ""
+        assert (first.directory / "own").exists()
+        assert [each.name for each in project.iterdir()] == ["given"]
+    finally:
+        lab.down()
+    assert str(tmp_path) not in Path("/proc/self/mounts").read_text()
