@@ -1,4 +1,4 @@
-"""The images in a backup: found on the nodes when it is made, given to the first node of the restored cluster."""
+"""Images in a backup: saved from the nodes that have them, and loaded on the first node of the restored cluster."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Add the images that services need and no registry has; returns their names."""
+    """Add the images that services need and that are not in any registry. Returns their names."""
     where = await _built(client)
     for node, images in where.items():
         async with aclosing(
@@ -30,7 +30,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
 
 
 async def _built(client: Client) -> dict[str, list[str]]:
-    """Images that were built in the cluster, by a node that has them."""
+    """Return the images that were built in the cluster, grouped by a node that has them."""
     wanted = await wanted_by_services(client)
     found: dict[str, list[str]] = {}
     for node in await node_client.ready(client):
@@ -45,7 +45,7 @@ async def _built(client: Client) -> dict[str, list[str]]:
 
 
 async def load(client: Client, archive: Iterator[bytes]) -> Sequence[str]:
-    """Give the images of a backup to the manager's node; returns their names."""
+    """Load a backup's images on the manager's node. Returns their names."""
     return (await node_client.ask(client, LoadImages(), data=pieces(archive)))["loaded"]
 
 

@@ -1,4 +1,5 @@
-"""Volumes in a backup of the cluster: those with backups of their own go there, the data of others into the file."""
+"""Volumes in a cluster backup. A volume with its own backup repository is backed up there; other volumes go into the
+file."""
 
 from __future__ import annotations
 
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 async def backed_up(client: Client, volume: Volume) -> Volume:
-    """Have a volume backed up where its spec says, and wait for it. Raises Conflict with what is in the way."""
+    """Back up a volume to its repository and wait for the result. Raises Conflict with the reason if it fails."""
     found = await client.back_up(volume)
     asked = found.backups.asked
     while found.backups.tried < asked:
@@ -31,8 +32,8 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Save all volumes that have a home, each as it is at one moment; returns their names. Raises Conflict when the
-    home of one does not answer."""
+    """Save a point-in-time copy of every volume that has a home node, and return their names. Raises Conflict if a home
+    node is unreachable."""
     homes = {node.id: node for node in await client.nodes()}
     saved: list[str] = []
     for volume in await client.volumes():
@@ -41,7 +42,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
         name, home = volume.spec.name, homes.get(volume.node_id)
         if home is None or home.status.state != NodeState.READY:
             host = home.description.hostname if home is not None else volume.node_id
-            raise Conflict(f"volume {name} cannot be saved: node {host}, which has its data, does not answer")
+            raise Conflict(f"volume {name} cannot be saved: node {host}, which has its data, is unreachable")
         if volume.spec.backup is not None:
             await backed_up(client, volume)
         else:
@@ -57,7 +58,7 @@ async def save(client: Client, writer: Writer) -> Sequence[str]:
 
 
 async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
-    """Give the data of a volume to the manager's node, which is its home from now on."""
+    """Load a volume's data on the manager's node, and make that node its home."""
     volume = await client.get(Volume, name)
     await node_client.ask(
         client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=pieces(archive)
@@ -67,8 +68,8 @@ async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
 
 
 async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
-    """Have the volumes restored whose backups are elsewhere; returns their names, and those of which nothing is left
-    but on lost nodes."""
+    """Restore the volumes that have their own backup repository. Returns the names of the restored volumes, and of
+    those whose data exists only on lost nodes."""
     own = await client.get(Node, "self")
     came: list[str] = []
     lost: list[str] = []

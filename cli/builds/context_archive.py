@@ -1,4 +1,4 @@
-"""A build context as a tar archive, without what `.dockerignore` leaves out."""
+"""Packs a build context into a tar archive, leaving out what `.dockerignore` excludes."""
 
 from __future__ import annotations
 
@@ -17,12 +17,13 @@ from pyswarm.remote.node_client import CHUNK
 
 
 def ignored_by(lines: Sequence[str]) -> list[tuple[re.Pattern[str], bool]]:
-    """The patterns of a `.dockerignore`: (pattern, whether it is an exception). Later ones win."""
+    """Parse a `.dockerignore` into (pattern, whether it is an exception) pairs. Later patterns win."""
     return [(re.compile(_regex(pattern)), exception) for pattern, exception in ignored("\n".join(lines))]
 
 
 def _regex(pattern: str) -> str:
-    """Go's filepath.Match with `**` for any number of directories, for a path or anything below it."""
+    """Translate a pattern into a regular expression that matches a path or anything below it. The syntax is Go's
+    filepath.Match, plus `**` for any number of directories."""
     out, at = "", 0
     while at < len(pattern):
         char = pattern[at]
@@ -42,7 +43,7 @@ def _regex(pattern: str) -> str:
 
 
 def excluded(path: str, patterns: Sequence[tuple[re.Pattern[str], bool]]) -> bool:
-    """Whether a path, relative to the context, is left out."""
+    """Return whether a path, relative to the context, is excluded."""
     out = False
     for pattern, exception in patterns:
         if pattern.match(path):
@@ -51,7 +52,7 @@ def excluded(path: str, patterns: Sequence[tuple[re.Pattern[str], bool]]) -> boo
 
 
 def members(context: Path, dockerfile: str) -> Iterator[Path]:
-    """The context's files and directories, sorted; the Dockerfile and `.dockerignore` always among them."""
+    """Yield the context's files and directories, sorted. The Dockerfile and `.dockerignore` are always included."""
     ignore = context / f"{dockerfile or 'Dockerfile'}.dockerignore"
     if not ignore.is_file():
         ignore = context / ".dockerignore"
@@ -77,8 +78,8 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
 def pack(
     context: Path, dockerfile: str, extra: Path | None = None, further: Sequence[tuple[str, Path]] = ()
 ) -> IO[bytes]:
-    """The archive, in a temporary file that is gone when it is closed. `extra` is a Dockerfile from outside of
-    the context: it goes in as `dockerfile`. `further` are other contexts, each after its folder in the archive."""
+    """Write the archive to a temporary file that is deleted on close. `extra` is a Dockerfile from outside the context,
+    added under the name `dockerfile`. `further` lists additional contexts as (folder in the archive, path)."""
     for each in (context, *(place for _, place in further)):
         if not each.is_dir():
             raise Invalid(f"unable to prepare context: path {str(each)!r} not found")
@@ -100,7 +101,7 @@ def pack(
 
 
 def pack_dockerfile(text: bytes) -> IO[bytes]:
-    """An archive with nothing but a Dockerfile, for `image build -`."""
+    """Return an archive that contains only a Dockerfile, for `image build -`."""
     file = io.BytesIO()
     with tarfile.open(fileobj=file, mode="w") as tar:
         info = tarfile.TarInfo("Dockerfile")
@@ -111,6 +112,6 @@ def pack_dockerfile(text: bytes) -> IO[bytes]:
 
 
 async def pieces(file: IO[bytes]) -> AsyncIterator[bytes]:
-    """The file's bytes in pieces for the wire."""
+    """Yield the file's bytes in chunks for streaming."""
     while data := file.read(CHUNK):
         yield data

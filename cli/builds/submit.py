@@ -1,4 +1,5 @@
-"""Sending a build to a node, with what it needs of this machine: folders, logins, SSH agents."""
+"""Sends a build to a node, with the directories, registry credentials and SSH agents that it needs from this
+machine."""
 
 from __future__ import annotations
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
 
 async def build_on(client: Client, asked: BuildImage, node: str, say: node_client.Say) -> Identified:
-    """Build on a node from a directory here, standard input ("-") or a URL, with all logins of this user."""
+    """Build on a node from a local directory, standard input ("-") or a URL, using this user's registry credentials."""
     contexts = asked.additional_contexts
     folders = {name: Path(place).resolve() for name, place in contexts.items() if not _remote(place)}
     travelling = asked.context != "-" and not _remote(asked.context)
@@ -46,16 +47,17 @@ def _remote(context: str) -> bool:
 
 
 def _agent(entry: str) -> str:
-    """`id[=path,...]` for the node's agent, which has neither this user's variables nor this directory."""
+    """Resolve an `id[=path,...]` SSH option to absolute paths, because the node's agent has neither this user's
+    environment nor working directory."""
     id, _, paths = entry.partition("=")
     paths = paths or os.environ.get("SSH_AUTH_SOCK", "")
     if not paths:
-        raise Invalid(f"ssh {id}: SSH_AUTH_SOCK is not set: start ssh-agent, or name a key as {id}=FILE")
+        raise Invalid(f"ssh {id}: SSH_AUTH_SOCK is not set: start ssh-agent, or specify a key with {id}=FILE")
     return f"{id}={','.join(str(Path(path).expanduser().absolute()) for path in paths.split(','))}"
 
 
 def _packed(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[bytes], str]:
-    """The archive to send, and the Dockerfile's name in it."""
+    """Return the archive to send, and the Dockerfile's name in it."""
     context, dockerfile = asked.context, asked.dockerfile
     if context == "-":
         data = sys.stdin.buffer.read()

@@ -1,4 +1,4 @@
-"""`pyswarm backup` and `restore`: the cluster's state in a file, and a cluster from it on an empty machine."""
+"""`pyswarm backup` and `restore`: save the cluster's state to a file, and restore it on a new machine."""
 
 from __future__ import annotations
 
@@ -28,17 +28,16 @@ PASSPHRASE = click.option(
 
 @click.command(cls=GoCommand)
 @click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
-@click.option("--encrypt", is_flag=True, help="Encrypt it under a passphrase, which is asked for.")
+@click.option("--encrypt", is_flag=True, help="Encrypt the backup, and prompt for the passphrase.")
 @PASSPHRASE
-@click.option("--images", is_flag=True, help="Save the images that were built in the cluster, too.")
-@click.option("--volumes", is_flag=True, help="Save the data of volumes, too.")
+@click.option("--images", is_flag=True, help="Also save the images that were built in the cluster.")
+@click.option("--volumes", is_flag=True, help="Also save the data of volumes.")
 def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool, volumes: bool) -> None:
-    """Save the cluster's state in FILE, with its CA and the keys to its secrets: as secret as those, unless it is
-    encrypted (--encrypt or --passphrase-file). Runs on a manager, as root, while the cluster works.
+    """Save the cluster's state to FILE, including its CA and the keys to its secrets. Protect the file accordingly, or
+    encrypt it (--encrypt or --passphrase-file). Run this as root on a manager; the cluster keeps running.
 
-    With --images it has the images that services need and no registry has. With --volumes it has the data of volumes,
-    each as it is at one moment; those with backups of their own are backed up there instead.
-    """
+    --images adds the images that services need and that are not in any registry. --volumes adds a point-in-time copy of
+    each volume; a volume with its own backup repository is backed up there instead."""
     from pyswarm.host import nodeconfig
 
     passphrase = _passphrase(passphrase_file) if passphrase_file is not None else ""
@@ -50,21 +49,21 @@ def backup(file: Path, encrypt: bool, passphrase_file: Path | None, images: bool
             "this node is a worker, which has no copy of the cluster's state: run this on a manager"
         )
     if not images and not volumes:
-        count = asyncio.run(_saved(config, file, passphrase))
+        count = asyncio.run(_save_state(config, file, passphrase))
         click.echo(f"Saved {count} objects in {file}.")
         return
     fresh = file.with_name(f".{file.name}.part")
     try:
-        count = asyncio.run(_saved(config, fresh, passphrase))
-        more = current_app().run(lambda client: _added(client, fresh, passphrase, images, volumes))
+        count = asyncio.run(_save_state(config, fresh, passphrase))
+        more = current_app().run(lambda client: _append_data(client, fresh, passphrase, images, volumes))
         fresh.replace(file)
     finally:
         fresh.unlink(missing_ok=True)
     click.echo(f"Saved {count} objects and {more} in {file}.")
 
 
-async def _added(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
-    """Put images and volumes behind the state; says how many."""
+async def _append_data(client: Client, file: Path, passphrase: str, images: bool, volumes: bool) -> str:
+    """Append images and volumes to the backup file, and return a summary of how many."""
     from cli.backups import images as image_backup
     from cli.backups import volumes as volume_backup
     from manager.store.backup_images import adding
@@ -79,7 +78,7 @@ async def _added(client: Client, file: Path, passphrase: str, images: bool, volu
 
 
 def _passphrase(file: Path) -> str:
-    """Raises Invalid when there is none in the file."""
+    """Read the passphrase from the first line of a file. Raises Invalid if there is none."""
     try:
         line = file.read_text().split("\n", 1)[0].rstrip("\r")
     except (OSError, UnicodeDecodeError) as error:
@@ -89,7 +88,7 @@ def _passphrase(file: Path) -> str:
     return line
 
 
-async def _saved(config: NodeConfig, file: Path, passphrase: str) -> int:
+async def _save_state(config: NodeConfig, file: Path, passphrase: str) -> int:
     from manager.keys.identity import node_tls
     from manager.raft.voting import etcd_config
     from manager.store import backup
@@ -107,7 +106,7 @@ async def _saved(config: NodeConfig, file: Path, passphrase: str) -> int:
 
 
 async def _sealer(config: NodeConfig) -> Sealer:
-    """The key of the store: from its file, or from the manager where that is locked (autolock). Raises Locked when
+    """Load the store's encryption key from its file, or from the running manager if autolock is on. Raises Locked if
     the manager has not been unlocked."""
     from manager.keys.lock import Vault
     from manager.keys.sealer import Sealer
@@ -155,15 +154,15 @@ def restore(
     api_port: int,
     etcd_client_port: int,
     etcd_peer_port: int,
-    **flags: Any,  # those that InitOptions takes as they are
+    **flags: Any,  # passed on to InitOptions unchanged
 ) -> None:
-    """Start a cluster from the backup in FILE on this machine, which becomes its only manager: after the old
-    managers are lost. Their nodes stay listed, down, until they are removed."""
+    """Restore a cluster from the backup in FILE, after all managers were lost. This machine becomes the only manager.
+    The old managers stay listed as down until you remove them."""
     from cli.machine import initializing
     from pyswarm.host.nodeconfig import Ports
 
     app = current_app()
-    passphrase = _asked(file, passphrase_file)
+    passphrase = _read_or_prompt_passphrase(file, passphrase_file)
     options = initializing.InitOptions(
         state_dir=app.state_dir,
         run_dir=app.run_dir,
@@ -174,11 +173,11 @@ def restore(
     )
     result = initializing.init(options)
     click.echo(f"Swarm restored: current node ({result.node_id}) is now its manager.")
-    app.run(lambda client: _loaded(client, file, passphrase))
+    app.run(lambda client: _restore_data(client, file, passphrase))
 
 
-async def _loaded(client: Client, file: Path, passphrase: str) -> None:
-    """Bring back the images and volumes, and say which are lost."""
+async def _restore_data(client: Client, file: Path, passphrase: str) -> None:
+    """Restore the images and volumes, and report the volumes that are lost."""
     from cli.backups import images as image_backup
     from cli.backups import volumes as volume_backup
     from manager.store.backup import is_encrypted
@@ -199,13 +198,14 @@ async def _loaded(client: Client, file: Path, passphrase: str) -> None:
         click.echo(f"Loaded volumes: {', '.join([*volumes, *fetched])}")
     if lost:
         warn(
-            f"The data of {', '.join(lost)} were on nodes that are lost, and the services wait for them: "
-            "`pyswarm volume update --node NODE VOLUME` starts them with what NODE has, or empty"
+            f"The data of {', '.join(lost)} was on lost nodes, and the services are waiting for it. "
+            "`pyswarm volume update --node NODE VOLUME` starts them on NODE from its copy; if NODE has no "
+            "copy, the volume starts empty"
         )
 
 
-def _asked(file: Path, passphrase_file: Path | None) -> str:
-    """The passphrase of a backup: from its file, or from the terminal where it needs one."""
+def _read_or_prompt_passphrase(file: Path, passphrase_file: Path | None) -> str:
+    """Return the backup's passphrase from the passphrase file, or prompt for it if the backup is encrypted."""
     from manager.store import backup
 
     if passphrase_file is not None:

@@ -1,4 +1,4 @@
-"""`pyswarm image`: ls, pull, push, build, tag, inspect, rm, prune, on one node or on all; see image_files too."""
+"""`pyswarm image`: ls, pull, push, build, tag, inspect, rm and prune, on one node or all. See also image_files."""
 
 from __future__ import annotations
 
@@ -62,35 +62,36 @@ LAYOUT = Layout(
 DIGEST_LAYOUT = LAYOUT.showing("Repository", "Tag", "Digest", "ID", "CreatedSince", "Size")
 
 node_option = click.option(
-    "--node", default="", shell_complete=complete("node"), help="Node (default: the manager's own)."
+    "--node",
+    default="",
+    shell_complete=complete("node"),
+    help="Node to run on (default: the manager's node).",
 )
-all_nodes_option = click.option("--all-nodes", is_flag=True, help="On every node.")
+all_nodes_option = click.option("--all-nodes", is_flag=True, help="Run on every node.")
 
 
 @click.group(
     cls=LazyGroup,
     entries={
-        "import": Entry(
-            "cli.commands.image_files:take", "Import the contents from a tarball to create an image"
-        ),
+        "import": Entry("cli.commands.image_files:take", "Create an image from a tarball"),
         "history": Entry("cli.commands.image_files:history", "Show the history of an image"),
         "load": Entry("cli.commands.image_files:load", "Load an image from a tar archive or stdin"),
         "save": Entry("cli.commands.image_files:save", "Save images to a tar archive"),
     },
 )
 def image() -> None:
-    """Manage the images of the nodes."""
+    """Manage images on the nodes."""
 
 
 UNUSED = "all images without at least one container associated to them"
 DANGLING = "all dangling images"
-ONE_PLATFORM = "a node keeps an image for its own platform"
+ONE_PLATFORM = "a node stores images only for its own platform"
 
 
 async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str, str]]:
-    """(id, name to show) of the nodes that are meant; the name is "" when there is but one."""
+    """Return (id, display name) for each selected node. The name is "" without --all-nodes."""
     if all_nodes and node:
-        raise Invalid("--node and --all-nodes exclude each other")
+        raise Invalid("--node and --all-nodes cannot be used together")
     if not all_nodes:
         return [(await node_client.chosen(client, node), "")]
     return [(each.id, each.description.hostname) for each in await node_client.ready(client)]
@@ -99,17 +100,17 @@ async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str,
 async def _on_each(
     client: Client, where: Sequence[tuple[str, str]], asked: NodeRequest[Answer]
 ) -> list[Answer]:
-    """The answers of the nodes, one after the other; errors are raised together at the end."""
+    """Send a request to each node in turn and return the responses. Errors are raised together at the end."""
     answers: list[Answer] = []
     failures = inspection.Failures()
     for each, name in where:
         with failures.kept(f"node {name}" if name else ""):
-            answers.append(await node_client.ask(client, asked, node=each, say=_speaker(name)))
+            answers.append(await node_client.ask(client, asked, node=each, say=_progress_printer(name)))
     failures.finish()
     return answers
 
 
-def _speaker(name: str) -> node_client.Say:
+def _progress_printer(name: str) -> node_client.Say:
     def say(text: str) -> None:
         click.echo(f"{name}: {text}" if name else text, err=True)
 
@@ -120,13 +121,13 @@ def _speaker(name: str) -> node_client.Say:
 
 
 def _split(reference: str) -> tuple[str, str]:
-    """(repository, tag) of a name, docker's <none> for what is missing."""
+    """Split an image name into (repository, tag), with Docker's <none> for a missing tag."""
     name, separator, tag = reference.rpartition(":")
     return (name, tag) if separator and "/" not in tag else (reference, "<none>")
 
 
 def _names(summary: Mapping[str, Any]) -> list[tuple[str, str, str]]:
-    """(repository, tag, digest) of an image, a row each."""
+    """Return (repository, tag, digest) for each of an image's rows."""
     digests = {each.partition("@")[0]: each.partition("@")[2] for each in summary.get("RepoDigests") or ()}
     tags = [_split(each) for each in summary.get("RepoTags") or ()]
     tagged = {name for name, _ in tags}
@@ -137,7 +138,7 @@ def _names(summary: Mapping[str, Any]) -> list[tuple[str, str, str]]:
 
 
 def image_rows(found: Sequence[tuple[str, Mapping[str, Any]]], now: float, full: bool) -> list[Struct]:
-    """Rows of `image ls`, newest first. `found` pairs each image with the name of its node."""
+    """Return the rows of `image ls`, newest first. `found` pairs each image with the name of its node."""
     ordered = sorted(found, key=lambda pair: (-pair[1].get("Created", 0), str(pair[1].get("Id")), pair[0]))
     shown: list[Struct] = []
     for node, summary in ordered:
@@ -229,9 +230,9 @@ async def inspect(client: Client, names: tuple[str, ...], format: str, node: str
 
 @image.command()
 @click.argument("name", metavar="NAME[:TAG|@DIGEST]")
-@refused_option("-a", "--all-tags", why="pull the tags that you need, one by one", flag=True)
+@refused_option("-a", "--all-tags", why="pull each tag separately", flag=True)
 @needless_option("--disable-content-trust")
-@click.option("--platform", default="", help="Platform of the image, where it has several (os/arch).")
+@click.option("--platform", default="", help="Platform to pull, if the image has several (os/arch).")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
 @node_option
 @all_nodes_option
@@ -249,10 +250,10 @@ async def pull(client: Client, name: str, platform: str, quiet: bool, node: str,
             click.echo(f"Digest: {answer['digest']}")
             what = "Downloaded newer image" if answer.get("newer", True) else "Image is up to date"
             click.echo(f"Status: {what} for {reference}")
-    click.echo(_domained(reference))
+    click.echo(_with_registry(reference))
 
 
-def _domained(reference: str) -> str:
+def _with_registry(reference: str) -> str:
     if parse(reference).explicit_domain:
         return reference
     return f"docker.io/{reference if '/' in reference else f'library/{reference}'}"
@@ -260,7 +261,7 @@ def _domained(reference: str) -> str:
 
 @image.command()
 @click.argument("name", metavar="NAME[:TAG]", shell_complete=complete_images())
-@refused_option("-a", "--all-tags", why="push the tags one by one", flag=True)
+@refused_option("-a", "--all-tags", why="push each tag separately", flag=True)
 @needless_option("--disable-content-trust")
 @refused_option("--platform", why=ONE_PLATFORM)
 @click.option("-q", "--quiet", is_flag=True, help="Suppress verbose output.")
@@ -271,9 +272,9 @@ async def push(client: Client, name: str, quiet: bool, node: str) -> None:
     reference = values.tagged(name)
     asked = PushImage(reference=reference, auth=credentials.registry_auth(reference))
     target = await node_client.chosen(client, node)
-    answer = await node_client.ask(client, asked, node=target, say=_speaker(""))
+    answer = await node_client.ask(client, asked, node=target, say=_progress_printer(""))
     if quiet:
-        click.echo(_domained(reference))
+        click.echo(_with_registry(reference))
     else:
         click.echo(f"{reference.rpartition(':')[2]}: digest: {answer.get('digest', '')}")
 
@@ -330,7 +331,7 @@ async def prune(
     node: str,
     all_nodes: bool,
 ) -> None:
-    """Remove unused images; what a task on the node uses is never removed."""
+    """Remove unused images. An image that a task on the node uses is never removed."""
     chosen = pruning.chosen(
         [each for each in filters if not each.startswith("dangling=")], current_app().now()
     )
@@ -346,7 +347,7 @@ async def prune(
 
 
 async def unused(client: Client, everything: bool, chosen: pruning.Chosen) -> PruneImages:
-    """What removes images that are not used: with `everything` those that have a name, too."""
+    """Build the request that prunes unused images. With `everything`, tagged images are pruned too."""
     return PruneImages(
         all=everything,
         before=chosen.before,
@@ -357,8 +358,7 @@ async def unused(client: Client, everything: bool, chosen: pruning.Chosen) -> Pr
 
 
 async def wanted_by_services(client: Client) -> list[str]:
-    """Images that services may need again: after scaling up from nothing, and for going back to the previous
-    version."""
+    """Return the images that services may need again, to scale up from zero or to roll back."""
     specs = [spec for each in await client.services() for spec in (each.spec, each.previous_spec) if spec]
     return sorted({spec.task.container.image for spec in specs})
 
@@ -385,7 +385,7 @@ async def wanted_by_services(client: Client) -> list[str]:
 @click.option("-f", "--file", default="", help="Name of the Dockerfile (default: PATH/Dockerfile).")
 @needless_option("--force-rm")
 @click.option("--iidfile", type=click.Path(dir_okay=False), help="Write the image ID to the file.")
-@refused_option("--isolation", why="containers of Linux have one kind")
+@refused_option("--isolation", why="Linux containers have only one kind of isolation")
 @click.option("--label", multiple=True, help="Set metadata for an image.")
 @click.option("-m", "--memory", default="", metavar="BYTES", help="Memory limit.")
 @click.option(
@@ -399,7 +399,7 @@ async def wanted_by_services(client: Client) -> list[str]:
 @needless_option("--rm")
 @click.option("--security-opt", multiple=True, help="Security options.")
 @refused_option(
-    "--squash", why="layers are shared between images: use a stage of its own, and COPY", flag=True
+    "--squash", why="layers are shared between images: use a multi-stage build with COPY instead", flag=True
 )
 @click.option(
     "--secret", multiple=True, help="Secret to expose to the build (id=NAME,src=FILE|env=VARIABLE)."
@@ -466,19 +466,20 @@ async def build(
 
 
 def build_args(given: Sequence[str]) -> dict[str, str]:
-    """`NAME=VALUE`; for a bare NAME the value that it has here, and where it has none the Dockerfile's default."""
+    """Parse `NAME=VALUE` build arguments. A bare NAME takes its value from the environment; if it is not set there, the
+    Dockerfile's default applies."""
     pairs = (each.partition("=") for each in given)
     found = {name: value if equals else os.environ.get(name) for name, equals, value in pairs}
     return {name: value for name, value in found.items() if value is not None}
 
 
 def nodes_say(quiet: bool, name: str = "") -> node_client.Say:
-    """Where lines of progress go: standard error, or nowhere."""
-    return (lambda text: None) if quiet else _speaker(name)
+    """Return a function that prints progress lines to standard error, or discards them if `quiet`."""
+    return (lambda text: None) if quiet else _progress_printer(name)
 
 
 def _secret(text: str) -> BuildSecret:
-    """`--secret id=NAME,src=FILE` or `id=NAME,env=VARIABLE`, with the secret's value."""
+    """Parse `--secret id=NAME,src=FILE` or `id=NAME,env=VARIABLE`, and read the secret's value."""
     given = values.pairs(text.split(","))
     name = given.get("id", "")
     source, variable = given.get("src") or given.get("source", ""), given.get("env", "")

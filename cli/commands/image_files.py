@@ -1,4 +1,4 @@
-"""`pyswarm image history | save | load`: what an image is made of, and images as files."""
+"""`pyswarm image history | save | load | import`: an image's layers, and images as files."""
 
 from __future__ import annotations
 
@@ -38,7 +38,13 @@ COMMAND_WIDTH = 45
 @click.command(cls=GoCommand)
 @click.argument("name", metavar="IMAGE", shell_complete=complete_images())
 @format_option
-@click.option("-H", "--human/--no-human", "readable", default=True, help="Sizes and dates for people.")
+@click.option(
+    "-H",
+    "--human/--no-human",
+    "readable",
+    default=True,
+    help="Print sizes and dates in human-readable format.",
+)
 @no_trunc_option
 @refused_option("--platform", why=ONE_PLATFORM)
 @quiet_option("Only show image IDs.")
@@ -76,7 +82,7 @@ def _row(step: Mapping[str, Any], now: float, readable: bool, full: bool) -> Str
 @node_option
 @connected
 async def save(client: Client, names: tuple[str, ...], output: str | None, node: str) -> None:
-    """Save one or more images to a tar archive, as docker's."""
+    """Save one or more images to a tar archive in Docker's format."""
     if output is None and sys.stdout.isatty():
         raise Invalid("cannot write an archive to a terminal: use --output or redirect")
     target = await node_client.chosen(client, node)
@@ -88,7 +94,7 @@ async def save(client: Client, names: tuple[str, ...], output: str | None, node:
 
 @contextmanager
 def _output(path: str | None) -> Generator[IO[bytes]]:
-    """Standard output, or a file that is there once it is whole."""
+    """Open standard output, or a file that gets its final name only when it is complete."""
     if path is None:
         yield sys.stdout.buffer
         sys.stdout.buffer.flush()
@@ -113,7 +119,7 @@ def _input(path: str | None) -> Generator[IO[bytes]]:
 
 @click.command(cls=GoCommand)
 @click.option(
-    "-i", "--input", type=click.Path(exists=True, dir_okay=False), help="Read from a file, not stdin."
+    "-i", "--input", type=click.Path(exists=True, dir_okay=False), help="Read from a file instead of stdin."
 )
 @refused_option("--platform", why=ONE_PLATFORM)
 @needless_option("-q", "--quiet")
@@ -121,7 +127,7 @@ def _input(path: str | None) -> Generator[IO[bytes]]:
 @all_nodes_option
 @connected
 async def load(client: Client, input: str | None, node: str, all_nodes: bool) -> None:
-    """Load images from a tar archive, as docker's, or from standard input."""
+    """Load images from a tar archive in Docker's format, or from standard input."""
     if input is None and sys.stdin.isatty():
         raise Invalid("requested load from stdin, but stdin is a terminal: use --input or redirect")
     where = await targets(client, node, all_nodes)
@@ -130,10 +136,10 @@ async def load(client: Client, input: str | None, node: str, all_nodes: bool) ->
     for each, name in where:
         with _input(input) as file:
             answer = await node_client.ask(client, LoadImages(), node=each, data=context_archive.pieces(file))
-        _loaded(answer["loaded"], name)
+        _print_loaded(answer["loaded"], name)
 
 
-def _loaded(names: Sequence[str], node: str) -> None:
+def _print_loaded(names: Sequence[str], node: str) -> None:
     for each in names:
         word = "Loaded image ID" if each.startswith("sha256:") else "Loaded image"
         click.echo(f"{node}: {word}: {each}" if node else f"{word}: {each}")

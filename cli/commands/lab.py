@@ -1,4 +1,4 @@
-"""`pyswarm lab`: up, down, ls, exec, kill, start, partition, heal, logs: a cluster of many machines on this one."""
+"""`pyswarm lab`: run a test cluster of several simulated machines on this host."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _lab_option(command: Any) -> Any:  # Any: click's decorators take and return
         default=None,
         type=click.Path(file_okay=False, path_type=Path),
         envvar="PYSWARM_LAB_DIR",
-        help="Where its files are (/var/lib/pyswarm-lab/NAME).",
+        help="Directory for the lab's files (default: /var/lib/pyswarm-lab/NAME).",
     )(command)
     return click.option(
         "--lab", "name", default="lab", show_default=True, envvar="PYSWARM_LAB", help="Name of the lab."
@@ -46,19 +46,15 @@ def _load(name: str, directory: Path | None) -> Lab:
 
 @click.group(cls=LazyGroup)
 def lab() -> None:
-    """Make a cluster of many machines on this one: each is a network namespace with files of its own."""
+    """Run a multi-node test cluster on this machine. Each lab machine is a network namespace with its own files."""
 
 
 @lab.command(cls=GoCommand)
 @_lab_option
-@click.option(
-    "--managers", type=click.IntRange(1), default=1, show_default=True, help="Machines that manage."
-)
-@click.option(
-    "--workers", type=click.IntRange(0), default=2, show_default=True, help="Machines that only work."
-)
-@click.option("--subnet", default="198.18.97.0/24", show_default=True, help="The machines' network.")
-@click.option("--internet", is_flag=True, help="Let the machines reach the internet through this one.")
+@click.option("--managers", type=click.IntRange(1), default=1, show_default=True, help="Number of managers.")
+@click.option("--workers", type=click.IntRange(0), default=2, show_default=True, help="Number of workers.")
+@click.option("--subnet", default="198.18.97.0/24", show_default=True, help="Subnet for the machines.")
+@click.option("--internet", is_flag=True, help="Give the machines internet access through this host.")
 @click.option(
     "--private-dir",
     "private_dirs",
@@ -66,7 +62,7 @@ def lab() -> None:
     multiple=True,
     help="Give each machine its own copy of this directory, and hide the machines' files from each other.",
 )
-@click.option("--no-join", is_flag=True, help="Only make the machines: no cluster.")
+@click.option("--no-join", is_flag=True, help="Create the machines without forming a cluster.")
 def up(
     name: str,
     directory: Path | None,
@@ -77,7 +73,7 @@ def up(
     private_dirs: tuple[str, ...],
     no_join: bool,
 ) -> None:
-    """Make the machines, and a cluster of them."""
+    """Create the machines and form a cluster."""
     from cli.machine.lab import Lab
 
     made = Lab.up(
@@ -101,7 +97,7 @@ def up(
 @lab.command(cls=GoCommand)
 @_lab_option
 def down(name: str, directory: Path | None) -> None:
-    """Take the lab away: processes, namespaces, links, files, all of it."""
+    """Remove the lab with all its processes, namespaces, network interfaces and files."""
     _load(name, directory).down()
 
 
@@ -140,7 +136,7 @@ def _row(found: Lab, machine: Machine) -> Any:
 @click.argument("machine")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def exec_command(name: str, directory: Path | None, machine: str, command: tuple[str, ...]) -> None:
-    """Run a command on a machine, as `pyswarm lab exec w1 pyswarm leave`."""
+    """Run a command on a machine, for example `pyswarm lab exec w1 pyswarm leave`."""
     found = _load(name, directory).machine(machine)
     argv = found.argv(command)
     os.execvpe(argv[0], argv, found.environment)
@@ -150,7 +146,7 @@ def exec_command(name: str, directory: Path | None, machine: str, command: tuple
 @_lab_option
 @click.argument("machine", nargs=-1, required=True)
 def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
-    """A machine is gone: cable out, every process killed."""
+    """Simulate a machine failure: disconnect its network and kill all its processes."""
     found = _load(name, directory)
     for each in [found.machine(which) for which in machine]:
         each.kill()
@@ -161,7 +157,7 @@ def kill(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 @_lab_option
 @click.argument("machine", nargs=-1, required=True)
 def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
-    """Boot machines that were killed: they have their disks and nothing else."""
+    """Boot machines that were killed. Only their disks are preserved."""
     found = _load(name, directory)
     for each in [found.machine(which) for which in machine]:
         each.start()
@@ -170,7 +166,7 @@ def start(name: str, directory: Path | None, machine: tuple[str, ...]) -> None:
 
 @lab.command(cls=GoCommand)
 @_lab_option
-@click.option("--one-way", is_flag=True, help="Only what A sends to B is lost.")
+@click.option("--one-way", is_flag=True, help="Drop only the packets that A sends to B.")
 @click.argument("a")
 @click.argument("b")
 def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) -> None:
@@ -182,13 +178,13 @@ def partition(name: str, directory: Path | None, one_way: bool, a: str, b: str) 
 @lab.command(cls=GoCommand)
 @_lab_option
 def heal(name: str, directory: Path | None) -> None:
-    """End all partitions."""
+    """Remove all network partitions."""
     _load(name, directory).heal()
 
 
 @lab.command(cls=GoCommand)
 @_lab_option
-@click.option("-f", "--follow", is_flag=True, help="Go on with what is written.")
+@click.option("-f", "--follow", is_flag=True, help="Follow log output.")
 @click.option("-n", "--tail", type=click.IntRange(0), default=50, show_default=True, help="Lines per daemon.")
 @click.argument("machine")
 def logs(name: str, directory: Path | None, follow: bool, tail: int, machine: str) -> None:

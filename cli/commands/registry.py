@@ -33,7 +33,7 @@ def login(server: str, username: str, password: str, password_stdin: bool) -> No
         username, password = known.username, known.password
         click.echo("Authenticating with existing credentials...")
     if not (username and password) and not sys.stdin.isatty():
-        raise Invalid("cannot ask for a login without a terminal: use --username and --password-stdin")
+        raise Invalid("cannot prompt for credentials without a terminal: use --username and --password-stdin")
     if not username:
         username = click.prompt("Username", default=known.username or None)
     if not password:

@@ -72,11 +72,11 @@ def volume() -> None:
     """Manage volumes."""
 
 
-NO_CSI = "volumes of CSI drivers are not: a volume is on one node, or on a share that the local driver mounts"
+NO_CSI = "CSI volumes are not supported: a volume is stored on one node, or on a share that the local driver mounts"
 
 
 def _cluster_volumes(command: Any) -> Any:
-    """docker's flags of cluster volumes, each refused."""
+    """Add Docker's cluster volume flags, all of which are rejected."""
     names = ("availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing")
     for name in (*names, "topology-preferred", "topology-required", "type"):
         command = refused_option(f"--{name}", why=NO_CSI)(command)
@@ -99,7 +99,7 @@ async def create(
     named: str,
     opt: tuple[str, ...],
 ) -> None:
-    """Create a volume; one that is there already is taken for it."""
+    """Create a volume. An existing volume with the same name and driver is reused."""
     if name and named:
         raise Invalid(
             "conflicting options: cannot specify a volume-name through both --name and as a positional arg"
@@ -119,7 +119,7 @@ async def create(
 
 
 async def mountpoint(client: Client) -> str:
-    """The directory under which every node keeps its volumes."""
+    """Return the directory in which every node stores its volumes."""
     return f"{(await client.info()).state_dir or '/var/lib/pyswarm'}/agent/volumes"
 
 
@@ -130,7 +130,7 @@ async def mountpoint(client: Client) -> str:
 @refused_option("--cluster", why=NO_CSI, flag=True)
 @connected
 async def list_volumes(client: Client, filters: tuple[str, ...], format: str, quiet: bool) -> None:
-    """List volumes, each copy of them with its node, its size and who wrote to it last."""
+    """List volumes. Each copy is shown with its node, its size and the service that last wrote to it."""
     found = sorted(
         await client.volumes(values.filters(filters)), key=lambda each: human.natural(each.spec.name)
     )
@@ -148,7 +148,7 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
             Status="N/A",
             Group="N/A",
             Availability="N/A",
-            **_copy(current_app(), each, copy),
+            **_copy_fields(current_app(), each, copy),
         )
         for each in found
         for copy in [copy for copy in copies if copy.volume == each.spec.name] or [None]
@@ -156,8 +156,8 @@ async def list_volumes(client: Client, filters: tuple[str, ...], format: str, qu
     click.echo(formatted(shown, LAYOUT_OF_COPIES if copies else LAYOUT, format, quiet), nl=False)
 
 
-def _copy(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
-    """The fields that tell of one copy."""
+def _copy_fields(app: App, volume: Volume, copy: Copy | None) -> dict[str, str]:
+    """Return the table fields that describe one copy."""
     if copy is None:
         return {"Node": "", "Size": "N/A", "LastWriter": ""}
     use = copy.use(volume)
@@ -191,37 +191,38 @@ async def inspect(client: Client, volumes: tuple[str, ...], format: str) -> None
 @volume.command()
 @click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
 @click.option(
-    "--node", metavar="NODE", help='Node that has the data: tasks with the volume run there ("": on any).'
+    "--node",
+    metavar="NODE",
+    help='Node that has the data; tasks that mount the volume run there ("" for any node).',
 )
 @refused_option("--availability", why=NO_CSI)
 @connected
 async def update(client: Client, ref: str, node: str | None) -> None:
-    """Say on which node a volume's data is.
+    """Set the node that holds a volume's data.
 
-    The tasks that mount it run there and leave other nodes; what waits for the node that had it waits no more.
-    Nothing is copied: the volume is empty on a node that never had it.
-    """
+    Tasks that mount the volume move to that node, and tasks that were waiting for the previous node can start. No data
+    is copied: on a node that never had the volume, it starts empty."""
     if node is None:
-        raise Invalid("nothing to update: name the node with --node")
+        raise Invalid("nothing to update: specify the node with --node")
     before = await client.get(Volume, ref)
     found = await client.bind(before, node)
     if found.node_id not in ("", before.node_id):
         there = [copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id]
-        warn(f"{found.spec.name}: {_begins(current_app(), found, there[0] if there else None)}")
+        warn(f"{found.spec.name}: {_describe_data(current_app(), found, there[0] if there else None)}")
     click.echo(found.spec.name)
 
 
-def _begins(app: App, volume: Volume, copy: Copy | None) -> str:
-    """What the services of a volume find on its new home."""
+def _describe_data(app: App, volume: Volume, copy: Copy | None) -> str:
+    """Describe the data that a volume's services will find on its new home node."""
     if copy is None:
-        return "goes on with what the node has, or empty"
+        return "continues with the data on that node, or empty if there is none"
     if volume.started_from:
         size = "" if copy.size is None else f" of {human.decimal_size(copy.size)}"
-        return f"goes on from a copy{size} as of {human.ago(volume.started_from, app.now()).lower()}"
+        return f"continues from a copy{size} as of {human.ago(volume.started_from, app.now()).lower()}"
     held = (
-        "what the node has" if copy.size is None else f"the {human.decimal_size(copy.size)} that the node has"
+        "the data on that node" if copy.size is None else f"the {human.decimal_size(copy.size)} on that node"
     )
-    return f"goes on with {held}{_last_written(app, copy)}"
+    return f"continues with {held}{_last_written(app, copy)}"
 
 
 def _last_written(app: App, copy: Copy) -> str:
@@ -231,19 +232,18 @@ def _last_written(app: App, copy: Copy) -> str:
 @volume.command()
 @click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
 @click.argument("node", metavar="NODE", shell_complete=complete("node"))
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is there.")
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the move to finish.")
 @connected
 async def move(client: Client, ref: str, node: str, detach: bool) -> None:
-    """Move a volume to another node, with its data.
+    """Move a volume and its data to another node.
 
-    They are copied while the services that have the volume run; these are stopped for the rest alone, and start on the
-    other node. Volumes that the same services have besides come along.
-    """
-    await _arrival(client, await client.move(await client.get(Volume, ref), node), detach=detach)
+    The data is copied while the services that mount the volume keep running. They stop only for the final sync, then
+    start on the new node. Other volumes of the same services are moved too."""
+    await _wait_for_arrival(client, await client.move(await client.get(Volume, ref), node), detach=detach)
 
 
-async def _arrival(client: Client, found: Volume, *, detach: bool) -> None:
-    """Say how far a volume is on its way, until it is there."""
+async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:
+    """Print the progress of a volume's move or restore until it finishes."""
     if not detach:
         await arrived(client, found, lambda phase: warn(f"{found.spec.name}: {phase}"))
     click.echo(found.spec.name)
@@ -253,11 +253,10 @@ async def _arrival(client: Client, found: Volume, *, detach: bool) -> None:
 @click.argument("refs", metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume"))
 @connected
 async def back_up(client: Client, refs: tuple[str, ...]) -> None:
-    """Back up volumes now, to where their `x-pyswarm: {backup: ...}` says.
+    """Back up volumes now, to the repository set in their `x-pyswarm: {backup: ...}`.
 
-    The services go on, but for the moment that a backup is of. Besides, volumes are backed up by themselves as often as
-    that says.
-    """
+    Services keep running, except for a short pause while the data is captured. Scheduled backups continue as
+    configured."""
     failures = inspection.Failures()
     for ref in refs:
         with failures.kept():
@@ -268,18 +267,19 @@ async def back_up(client: Client, refs: tuple[str, ...]) -> None:
 
 @volume.command()
 @click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
-@click.option("--snapshot", default="latest", show_default=True, help="Backup to go back to.")
-@click.option("--node", default="", metavar="NODE", help="Node to restore it on; its home by default.")
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is there.")
+@click.option("--snapshot", default="latest", show_default=True, help="Snapshot to restore.")
+@click.option(
+    "--node", default="", metavar="NODE", help="Node to restore it on (default: the volume's home node)."
+)
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
 @connected
 async def restore(client: Client, ref: str, snapshot: str, node: str, detach: bool) -> None:
-    """Go back to a backup of a volume.
+    """Restore a volume from a backup.
 
-    Its services go on until the backup has come, and start again on it. What the volume held is kept as a volume of
-    its own.
-    """
+    Its services keep running until the backup has been downloaded, then restart with the restored data. The previous
+    data is kept as a separate volume."""
     found = await client.restore(await client.get(Volume, ref), snapshot, node)
-    await _arrival(client, found, detach=detach)
+    await _wait_for_arrival(client, found, detach=detach)
 
 
 @volume.command("rm")
@@ -300,7 +300,7 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
             raise
         for copy in await remove_volume(client, found, force=force):
             if copy.size is not None:
-                told = _copy(app, found, copy)
+                told = _copy_fields(app, found, copy)
                 last = f", {told['LastWriter']}" if copy.copied_at else _last_written(app, copy)
                 warn(f"{found.spec.name}: {told['Size']} on {told['Node']}{last}")
 
@@ -315,7 +315,7 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
 @click.option("-f", "--force", is_flag=True, help="Do not prompt for confirmation.")
 @connected
 async def prune(client: Client, everything: bool, filters: tuple[str, ...], force: bool) -> None:
-    """Remove volumes that nothing uses, on every node."""
+    """Remove unused volumes on every node."""
     everything = everything or any(each in ("all=1", "all=true") for each in filters)
     chosen = pruning.chosen(
         [each for each in filters if not each.startswith("all=")], current_app().now(), until=False

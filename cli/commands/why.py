@@ -35,8 +35,8 @@ def why(names: tuple[str, ...]) -> int:
     app = current_app()
 
     async def ask(client: Client) -> list[Answer]:
-        cluster = await _look(client, app.now())
-        answers = [each for name in names for each in await _of(client, name, cluster)]
+        cluster = await _fetch_cluster(client, app.now())
+        answers = [each for name in names for each in await _diagnose(client, name, cluster)]
         answers = answers if names else diagnosis.everything(cluster)
         for answer in answers:
             await _show(client, answer)
@@ -45,7 +45,7 @@ def why(names: tuple[str, ...]) -> int:
     return int(not all(answer.well for answer in app.run(ask)))
 
 
-async def _look(client: Client, now: float) -> Cluster:
+async def _fetch_cluster(client: Client, now: float) -> Cluster:
     known = Known(
         nodes={each.id: each for each in await client.nodes()},
         services={each.id: each for each in await client.services()},
@@ -53,7 +53,7 @@ async def _look(client: Client, now: float) -> Cluster:
     return Cluster(known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes())
 
 
-async def _of(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
+async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
     """Diagnose the stack, service, node, task or volume with this name, looking in that order."""
     if any(each.spec.labels.get(STACK_LABEL) == name for each in cluster.known.services.values()):
         return diagnosis.stack(name, cluster)

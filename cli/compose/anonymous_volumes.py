@@ -1,8 +1,7 @@
-"""Volumes without a name: whoever takes a container's place has those of that one, as with docker compose.
+"""Anonymous volumes: a replacement container inherits those of its predecessor, as with Docker Compose.
 
-The managers give each task new ones. So here each gets a name, one for each slot, and the label by which docker knows a
-volume without a name.
-"""
+The managers would give each task new ones. So each anonymous volume gets a generated name per slot, and the label that
+Docker uses to mark anonymous volumes."""
 
 from __future__ import annotations
 
@@ -26,12 +25,12 @@ if TYPE_CHECKING:
 
 _SLOT = "{{.Task.Slot}}"
 Renewed = Literal["never", "changed", "always"]
-"""Which containers get new ones: none, those that are replaced in any case, or all."""
+"""Which containers get new anonymous volumes: none, those that are being replaced anyway, or all."""
 
 
 async def kept(scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, renew: Renewed) -> StackSpecs:
-    """The specs with names for the volumes that files and images have without one: those of the containers that there
-    are, but for what `renew` says. `images` are ids by the images' names."""
+    """Return the specs with generated names for the anonymous volumes that Compose files and images declare. Existing
+    containers keep their volumes, except as `renew` specifies. `images` maps image names to ids."""
     declared = dict(
         zip(images, await asyncio.gather(*(_declared(scope, id) for id in images.values())), strict=True)
     )
@@ -44,7 +43,7 @@ async def kept(scope: Scope, specs: StackSpecs, images: Mapping[str, str], *, re
 
 
 async def _declared(scope: Scope, image: str) -> Collection[str]:
-    """Where the image wants volumes."""
+    """Return the paths at which the image declares volumes."""
     found = await node_client.ask(scope.client, InspectImage(name=image), node=await scope.node())
     return (found.get("Config") or {}).get("Volumes") or ()
 
@@ -52,14 +51,14 @@ async def _declared(scope: Scope, image: str) -> Collection[str]:
 def with_names(
     spec: ServiceSpec, former: ServiceSpec | None, declared: Collection[str], *, renew: Renewed = "never"
 ) -> ServiceSpec:
-    """The spec with names for such volumes, those that `former` has for them, but for what `renew` says."""
+    """Return the spec with names for its anonymous volumes, reusing those of `former` except as `renew` specifies."""
     known = {
         each.target: each.source
         for each in (former.task.container.mounts if former is not None else ())
         if ANONYMOUS in each.volume_labels
     }
     if former is not None and not known and former.task == spec.task:
-        return spec  # from before they had names: that alone is no reason for new containers
+        return spec  # created before these volumes had names; that is no reason to recreate its containers
     same = _named(spec, known, declared)
     changed = former is None or former.task != same.task
     return _named(spec, {}, declared) if renew == "always" or (renew == "changed" and changed) else same
@@ -81,7 +80,7 @@ def _named(spec: ServiceSpec, known: Mapping[str, str], declared: Collection[str
 
 
 async def remove(scope: Scope, services: Sequence[Service], tasks: Iterable[Task]) -> None:
-    """Remove such volumes of services that are gone, whose `tasks` these were."""
+    """Remove the anonymous volumes of removed services, given their `tasks`."""
     slots = {(each.service_id, each.slot) for each in tasks}
     slots |= {(each.id, slot) for each in services for slot in range(1, each.spec.mode.replicas + 1)}
     by_id = {each.id: each.spec.task.container.mounts for each in services}

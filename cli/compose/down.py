@@ -1,4 +1,4 @@
-"""`pyswarm compose down|stop|kill|rm`: containers end."""
+"""`pyswarm compose down|stop|kill|rm|pause|unpause`: the commands that stop containers."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ async def down(
 
 
 async def _remove_rest(scope: Scope, keep: bool) -> None:
-    """Remove the project's networks, secrets and configs. `keep`: orphans still use some of them."""
+    """Remove the project's networks, secrets and configs. With `keep`, skip those that orphan services still use."""
     client = scope.client
     networks = await client.networks(scope.label)
     secrets, configs = await client.secrets(scope.label), await client.configs(scope.label)
@@ -93,7 +93,7 @@ async def _remove_rest(scope: Scope, keep: bool) -> None:
         except Conflict as error:
             if not keep:
                 raise
-            note(f"{kind} {name} stays: {error}")
+            note(f"{kind} {name} was not removed: {error}")
             continue
         say(kind.capitalize(), name, "Removed")
 
@@ -105,7 +105,8 @@ def _mounted_as_external(scope: Scope) -> set[str]:
 
 
 async def _remove_volumes(scope: Scope, external: set[str]) -> None:
-    """Delete the project's own volumes. `external` counts only without a file; a file says which ones are."""
+    """Delete the project's own volumes. `external` is used only without a Compose file; otherwise the file specifies
+    which volumes are external."""
     from pyswarm.remote.volume_deletion import remove_volume
 
     declared: set[str] | None = None
@@ -126,10 +127,10 @@ async def _remove_volumes(scope: Scope, external: set[str]) -> None:
 
 
 async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
-    """Those that were built under the name that pyswarm chose (`local`), or all that the services used."""
+    """Remove the images that were built under a generated name (`local`), or all images that the services used."""
     names = sorted(images)
     if which == "local":
-        names = [each for each in names if _own(scope, each)]
+        names = [each for each in names if _has_generated_name(scope, each)]
     for name in names:
         say("Image", name, "Removing")
         if settings().dry_run:
@@ -139,13 +140,13 @@ async def _remove_images(scope: Scope, images: set[str], which: str) -> None:
         except NotFound:
             continue
         except PyswarmError as error:
-            note(f"image {name} stays: {error}")
+            note(f"image {name} was not removed: {error}")
             continue
         say("Image", name, "Removed")
 
 
-def _own(scope: Scope, image: str) -> bool:
-    """Whether the image has no name but `project-service`."""
+def _has_generated_name(scope: Scope, image: str) -> bool:
+    """Return whether the image has only the generated name `project-service`."""
     if scope.project is None:
         return image.startswith(f"{scope.name}-")
     builds = build_all_services(specs_of(scope.project).builds)
@@ -160,7 +161,7 @@ def _own(scope: Scope, image: str) -> bool:
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> None:
-    """Stop services. Their containers stay to be looked at; `start` makes new ones in their places."""
+    """Stop services. Their containers are kept for inspection; `start` replaces them with new ones."""
     chosen = scope.chosen(names)
     await halt(scope, chosen, timeout)
 
@@ -170,18 +171,18 @@ async def stop(scope: Scope, timeout: float | None, names: tuple[str, ...]) -> N
 @in_project()
 async def pause(scope: Scope, names: tuple[str, ...]) -> None:
     """Pause the processes of services."""
-    await _paused(scope, names, True)
+    await _set_paused(scope, names, True)
 
 
 @click.command(cls=ComposeCommand)
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def unpause(scope: Scope, names: tuple[str, ...]) -> None:
-    """Let the processes of paused services go on."""
-    await _paused(scope, names, False)
+    """Unpause the processes of services."""
+    await _set_paused(scope, names, False)
 
 
-async def _paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
+async def _set_paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
     found = containers(scope.chosen(names), scope.tasks)
     verb = "Pausing" if paused else "Unpausing"
     for each in found:
@@ -202,7 +203,7 @@ async def _paused(scope: Scope, names: Sequence[str], paused: bool) -> None:
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
 @in_project()
 async def kill(scope: Scope, remove_orphans: bool, name: str, names: tuple[str, ...]) -> None:
-    """Force stop service containers. One that SIGKILL has ended is not restarted."""
+    """Force stop service containers. A container killed with SIGKILL is not restarted."""
     chosen = scope.chosen(names, one_offs=not names)
     running = [each for each in containers(chosen, scope.tasks) if each.runs]
     if not running:

@@ -1,4 +1,4 @@
-"""`pyswarm compose build|pull|push|images`, and what `up` needs of images before it deploys."""
+"""`pyswarm compose build|pull|push|images`, and the image preparation that `up` does before it deploys."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ IMAGES = Layout(
 
 
 async def image_id(scope: Scope, reference: str) -> str:
-    """The id of an image on the project's node; "" when it is not there."""
+    """Return the id of an image on the project's node, or "" if it is missing."""
     try:
         found = await node_client.ask(scope.client, InspectImage(name=reference), node=await scope.node())
     except NotFound:
@@ -40,12 +40,12 @@ async def image_id(scope: Scope, reference: str) -> str:
 
 
 def build_all_services(builds: Sequence[Build]) -> list[Build]:
-    """Each image once, in the order of the services."""
+    """Return one build per image, in the order of the services."""
     return list({each.image: each for each in builds}.values())
 
 
 async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
-    """Build on the project's node, one after the other."""
+    """Build the images on the project's node, one at a time."""
     from cli.commands.stack import build_one
     from compose.builds import in_order
 
@@ -77,8 +77,8 @@ async def prepare(
     quiet_build: bool = False,
     quiet_pull: bool = False,
 ) -> Mapping[str, str]:
-    """Build and pull what the services need on the project's node; ids by image. Of an image that is not there and
-    not pulled here, the agent's own attempt says what is wrong."""
+    """Build and pull the images that the services need on the project's node, and return their ids by name. If an image
+    is missing and not pulled here, the agent reports the error when it tries to pull it."""
     found = {
         image: await image_id(scope, image)
         for image in sorted({each.task.container.image for each in specs.services})
@@ -91,7 +91,7 @@ async def prepare(
             wanted.append(each)
         elif no_build and missing:
             raise Invalid(
-                f"services.{each.service}: image {each.image} is not there, and --no-build forbids it"
+                f"services.{each.service}: image {each.image} is missing, and --no-build prevents building it"
             )
     await build_images(scope, wanted, quiet=quiet_build)
     built = {values.tagged(each.image) for each in specs.builds}
@@ -122,7 +122,7 @@ def _policy(specs: StackSpecs, image: str) -> str:
 
 
 def _selected(scope: Scope, names: Sequence[str], deps: bool) -> StackSpecs:
-    """The specs of these services, or of all."""
+    """Return the specs of the named services, or of all services if none is named."""
     project = scope.loaded()
     for name in names:
         checked(project, name)
@@ -185,7 +185,7 @@ async def build(
 
 @click.command(cls=ComposeCommand)
 @click.option("--ignore-buildable", is_flag=True, help="Ignore images that can be built.")
-@click.option("--ignore-pull-failures", is_flag=True, help="Pull what can be pulled.")
+@click.option("--ignore-pull-failures", is_flag=True, help="Ignore images that fail to pull.")
 @click.option("--include-deps", is_flag=True, help="Also pull services declared as dependencies.")
 @click.option("--policy", type=click.Choice(("missing", "always")), default="always", help="Pull policy.")
 @click.option("-q", "--quiet", is_flag=True, help="Pull without printing progress information.")
@@ -217,12 +217,12 @@ async def pull(
 
 
 def _is_default(specs: StackSpecs, image: str) -> bool:
-    """Whether the image has the name that a service without `image` gets: no registry has it."""
+    """Return whether the image has the generated name of a service without `image`, which no registry has."""
     return image.startswith(f"{specs.stack}-") and "/" not in image
 
 
 @click.command(cls=ComposeCommand)
-@click.option("--ignore-push-failures", is_flag=True, help="Push what can be pushed.")
+@click.option("--ignore-push-failures", is_flag=True, help="Ignore images that fail to push.")
 @click.option("--include-deps", is_flag=True, help="Also push images of services declared as dependencies.")
 @click.option("-q", "--quiet", is_flag=True, help="Push without printing progress information.")
 @click.argument("names", nargs=-1, metavar="[SERVICE...]")
@@ -230,12 +230,12 @@ def _is_default(specs: StackSpecs, image: str) -> bool:
 async def push(
     scope: Scope, ignore_push_failures: bool, include_deps: bool, quiet: bool, names: tuple[str, ...]
 ) -> None:
-    """Push service images, those that are built here."""
+    """Push the images of services that have a `build` section."""
     del quiet
     specs = _selected(scope, names, include_deps)
     for each in build_all_services(specs.builds):
         if not scope.loaded().services[each.service].image:
-            say("Service", each.service, "Skipped: it has no image name that a registry could have")
+            say("Service", each.service, "Skipped: it has no `image` name to push to")
             continue
         for image in dict.fromkeys((each.image, *each.tags)):
             try:
@@ -290,7 +290,7 @@ async def images(scope: Scope, format: str, quiet: bool, names: tuple[str, ...])
 
 
 def _created(value: Any) -> float:
-    """When an image was made, from the text or the number that its node gave."""
+    """Return an image's creation time from the text or number that its node reported."""
     from pyswarm.docker.time_parsing import parse_rfc3339
 
     return parse_rfc3339(value) if isinstance(value, str) and value else float(value or 0)

@@ -1,8 +1,7 @@
-"""The log drivers that there are, and what each may be told: one rule for files, commands and managers. Pure.
+"""The supported log drivers and their options, shared by Compose files, commands and managers. Pure.
 
-Every driver but `none` keeps the log on the node, so that it can be read and followed; `FORWARDING` ones send each line
-on as well.
-"""
+Every driver except `none` keeps the log on the node, so that it can be read and followed. The `FORWARDING` drivers also
+forward each line."""
 
 from __future__ import annotations
 
@@ -29,7 +28,7 @@ FORWARDING: Mapping[str, frozenset[str]] = {
     | {"fluentd-retry-wait", "fluentd-max-retries", "fluentd-sub-second-precision", "fluentd-request-ack"}
     | {"fluentd-async-reconnect-interval", "fluentd-write-timeout"},
 }
-"""Options of their own, by driver: Docker's."""
+"""The options specific to each driver, as in Docker."""
 _ADDRESSES = {
     "syslog-address": ("udp", "tcp", "tcp+tls", "unix", "unixgram"),
     "gelf-address": ("udp", "tcp"),
@@ -47,7 +46,7 @@ _CHOICES = {
 
 
 def problem(driver: Driver) -> str:
-    """Why nothing can be logged this way; "" when it can."""
+    """Return why the log configuration is invalid, or "" if it is valid."""
     if driver.name in ("", *KEEPING):
         return ""
     own = FORWARDING.get(driver.name)
@@ -58,16 +57,18 @@ def problem(driver: Driver) -> str:
         if key not in own and key not in _COMMON:
             return f"the log driver {driver.name} has no option {key!r}"
         if key in _ADDRESSES and not _readable(value):
-            return f"{key}: {value!r} is no address: write tcp://HOST:PORT, with an IPv6 address in brackets"
+            return (
+                f"{key}: {value!r} is not an address: write tcp://HOST:PORT, with an IPv6 address in brackets"
+            )
         if key in _ADDRESSES and _scheme(key, value) not in _ADDRESSES[key]:
             schemes = ", ".join(f"{word}://" for word in _ADDRESSES[key])
-            return f"{key}: {value!r} begins with none of {schemes}"
+            return f"{key}: {value!r} must begin with one of {schemes}"
         if key == "tag" and (text := log_tags.problem(value)):
             return f"tag: {text}"
         if key in _CHOICES and value not in _CHOICES[key]:
-            return f"{key}: {value!r} is none of {', '.join(_CHOICES[key])}"
+            return f"{key}: {value!r} is not one of {', '.join(_CHOICES[key])}"
     if facility_number(driver.options.get("syslog-facility", "daemon")) is None:
-        return f"syslog-facility: there is none called {driver.options['syslog-facility']!r}"
+        return f"syslog-facility: unknown facility {driver.options['syslog-facility']!r}"
     return (
         ""
         if driver.name != "gelf" or driver.options.get("gelf-address")

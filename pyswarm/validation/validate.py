@@ -1,8 +1,7 @@
-"""What the control API accepts: every spec is checked before anything is written. Pure.
+"""Validates every spec before the control API stores it. Pure.
 
-The rules are SwarmKit's (`manager/controlapi`), made complete where Swarm lets a mistake through to the node.
-All problems of a spec are reported at once, each with the path of its field.
-"""
+The rules are SwarmKit's (`manager/controlapi`), extended to catch mistakes that Swarm only finds on the node. All
+problems in a spec are reported together, each with the path of its field."""
 
 from __future__ import annotations
 
@@ -48,13 +47,14 @@ LEAST_COPY_EVERY = 10.0
 LEAST_FAILOVER = 30.0
 LEAST_BACKUP_EVERY = 60.0
 _REPOSITORY = re.compile(r"(/|(sftp|s3|rest|swift|b2|azure|gs|rclone):)[^\x00-\x1f]+\Z")
-"""What restic knows as `--repo`, but for paths that lead elsewhere on each node."""
+"""Matches what restic accepts as `--repo`, except relative paths, which would differ from node to node."""
 MIN_MEMORY = 4 * 1024 * 1024
 MIN_NANO_CPUS = 1_000_000
 MAX_REPLICAS = 100_000
-"""Of one service: far beyond what a cluster carries, and a slip of the finger is told instead of planned."""
+"""The limit per service. It is far more than a cluster can run, and makes a typo fail instead of being scheduled."""
 _RAFT_MAX = 10_000_000
-"""Entries of Raft's log that are kept, or written between two snapshots: each is read again when a manager starts."""
+"""The limit for Raft log entries that are kept, or written between two snapshots. A manager replays them all when it
+starts."""
 _SNAPSHOTS_MAX = 100
 MAX_SECRET = 500 * 1024
 MAX_CONFIG = 1000 * 1024
@@ -67,14 +67,14 @@ IMAGE = re.compile(
     r"(?::[\w][\w.-]{0,127})?(?:@[a-z0-9]+:[0-9a-f]{32,})?",
     re.ASCII,
 )
-"""The grammar of image references, as registries have it."""
+"""The grammar of image references, as registries define it."""
 JOINING = ("service:", "container:")
-"""What a namespace that is another container's begins with."""
+"""The prefixes of a namespace mode that joins another container's namespace."""
 ULIMITS = (
     *("as", "core", "cpu", "data", "fsize", "locks", "memlock", "msgqueue", "nice", "nofile", "nproc", "rss"),
     *("rtprio", "rttime", "sigpending", "stack"),
 )
-"""Of getrlimit(2)."""
+"""The resource names of getrlimit(2)."""
 _MAC = re.compile(r"(?!(00:){5}00)[0-9a-f][02468ace](:[0-9a-f]{2}){5}", re.IGNORECASE)
 _TEMPLATE = re.compile(r"\{\{.*?\}\}")
 _ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster")
@@ -97,8 +97,8 @@ def service_problems(spec: ServiceSpec) -> Sequence[str]:
 
 
 def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
-    """Raise Invalid unless the service could be created as it stands. What an earlier release accepted of the `stored`
-    one may stay: it can still be scaled, stopped and mended."""
+    """Raise Invalid unless the service spec is valid. Problems that an earlier release accepted in the `stored` spec
+    are tolerated, so that the service can still be scaled, stopped and fixed."""
     found = invalid_service_fields(spec)
     known = invalid_service_fields(stored) if found and stored is not None else ()
     _refuse(
@@ -108,10 +108,10 @@ def service(spec: ServiceSpec, stored: ServiceSpec | None = None) -> None:
 
 def network(spec: NetworkSpec) -> None:
     what = f"network {spec.name!r}"
-    # Docker takes blanks in them alone.
+    # Docker allows spaces only in network names.
     _refuse(what, _named(spec.name.replace(" ", "-") if spec.name == spec.name.strip() else spec.name))
     if spec.driver.name not in ("overlay", "bridge", *lan_networks.MODES):
-        text = f"{spec.driver.name!r} is not known here: use overlay, bridge, macvlan or ipvlan"
+        text = f"{spec.driver.name!r} is not supported: use overlay, bridge, macvlan or ipvlan"
         _refuse(what, [FieldProblem(("driver",), text)])
     _refuse(what, lan_networks.invalid_fields(spec))
 

@@ -355,7 +355,7 @@ def test_volumes(swarm: CliManager) -> None:
     assert line.split()[:4] == ["local", "data", "alpha", "1.2MB"]
     bound = swarm("volume", "update", "--node", "alpha", "data")
     assert bound.stdout == "data\n"
-    assert "data: goes on with the 1.2MB that the node has, last written by shop_db.1" in bound.stderr
+    assert "data: continues with the 1.2MB on that node, last written by shop_db.1" in bound.stderr
     (shown,) = json.loads(swarm("volume", "inspect", "data").stdout)[0]["Status"]["Copies"]
     assert (shown["Node"], shown["Size"], shown["LastWriter"]) == ("alpha", 1_200_000, "shop_db.1")
     swarm.played.asked.clear()
