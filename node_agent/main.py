@@ -33,6 +33,7 @@ from node_agent.docker_socket import engine_socket
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
 from node_agent.health.report import Standing
+from node_agent.health.usage import MachineUsage
 from node_agent.identity import Identity, keep_known, with_trust
 from node_agent.images.buildah import Images
 from node_agent.interfaces import Paths
@@ -206,6 +207,7 @@ class Agent:
             tls=self._tls,
             describe=self._described,
             stats=self._stats,
+            machine_stats=MachineUsage(self._config.state).sample,
             clock=self._clock,
             addr=self._config.advertise_addr,
             data_path_addr=self._config.data_path_addr,

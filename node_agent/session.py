@@ -26,6 +26,7 @@ from pyswarm.api import (
     ImagePiece,
     IssueResponse,
     ListenRequest,
+    MachineStats,
     RenewRequest,
     SessionMessage,
     SessionRequest,
@@ -151,6 +152,7 @@ class Session:
         manager_addresses: Callable[[], tuple[str, str]] = lambda: ("", ""),
         refused: Callable[[PyswarmError], None] = lambda reason: None,
         heard: Callable[[], None] = lambda: None,
+        machine_stats: Callable[[], MachineStats | None] = lambda: None,
     ) -> None:
         """`registered` is told the manager of each session when it begins, and "" when it has ended; `refused` why
         none of the managers could be registered with; `heard` that a manager has answered; `told` the node's own
@@ -163,6 +165,7 @@ class Session:
         self._tls = tls
         self._describe = describe
         self._stats = stats
+        self._machine_stats = machine_stats
         self._clock = clock
         self._addr = addr
         self._data_path_addr = data_path_addr
@@ -431,10 +434,11 @@ class Session:
     async def _report_stats(self, stub: Stub, session: str) -> None:
         while True:
             await asyncio.sleep(in_step(STATS_PERIOD))
-            stats = tuple(await self._stats())
-            if stats:
+            stats, machine = tuple(await self._stats()), self._machine_stats()
+            if stats or machine:
                 await stub.unary(
-                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, stats=stats)
+                    "Dispatcher.UpdateStatus",
+                    UpdateStatusRequest(session_id=session, stats=stats, machine=machine),
                 )
 
     async def _listen(self, stub: Stub, session: str) -> None:

@@ -433,6 +433,10 @@ class Client:
             "Control.SignIn", SignInRequest(name=name, password=password, source=source)
         )
 
+    async def renew_session(self) -> None:
+        """Restart the idle timeout of the session that this client acts for."""
+        await self._stub.unary("Control.RenewSession", Empty())
+
     async def sign_out(self) -> None:
         """End the session that makes this call."""
         await self._stub.unary("Control.SignOut", Empty())

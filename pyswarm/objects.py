@@ -674,7 +674,9 @@ class SignedIn(Message):
     digest: bytes = b""
     """SHA-256 of the token that the browser holds."""
     ends: float = 0.0
-    """When the session expires, in Unix time."""
+    """When the session ends unless it is renewed, in Unix time."""
+    limit: float = 0.0
+    """The time beyond which it cannot be renewed; 0 for sessions of 0.2.0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

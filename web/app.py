@@ -94,8 +94,12 @@ def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.here
 
 
 def cookie(request: web.Request) -> str:
-    """The cookie's name: browsers send those of one port to all others of the machine."""
-    return f"pyswarm-{request.host.rpartition(':')[2] if ':' in request.host else 'ui'}"
+    """Return the session cookie's name. It includes the port, because browsers share cookies between a host's ports.
+
+    Over TLS, the `__Host-` prefix stops other hosts of the domain and plain HTTP pages from setting the cookie.
+    """
+    port = request.host.rpartition(":")[2]
+    return f"{'__Host-' if request.secure else ''}pyswarm-{port if port.isdecimal() else 'ui'}"
 
 
 def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
@@ -135,12 +139,19 @@ def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> No
     async def leave(request: web.Request) -> web.StreamResponse:
         await auth.leave(request.cookies.get(cookie(request), ""))
         response = answer({})
-        response.del_cookie(cookie(request), path="/")
+        response.del_cookie(cookie(request), path="/", secure=request.secure)
         return response
 
     app.router.add_post("/api/session", enter)
     app.router.add_delete("/api/session", leave)
+    app.router.add_put("/api/session", _handler(Route("PUT", "/api/session", _renew), auth, clock))
     app.router.add_get("/api/session", _handler(Route("GET", "/api/session", _session), auth, clock))
+
+
+async def _renew(call: Call) -> web.StreamResponse:
+    """The browser reports that the user is active. Its own requests and open streams do not count as activity."""
+    await call.client.renew_session()
+    return answer({})
 
 
 async def _session(call: Call) -> web.StreamResponse:

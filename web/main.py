@@ -34,6 +34,7 @@ IDLE = 300.0
 LOOK = 30.0
 """Seconds between two looks at the certificate, which is renewed."""
 BACKLOG = 128
+HSTS = f"max-age={30 * 24 * 3600}"
 
 
 def anywhere(name: str) -> bool:
@@ -51,13 +52,22 @@ class Certificate:
         self._loaded: tuple[float, ...] = ()
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.context.minimum_version = ssl.TLSVersion.TLSv1_2
+        self.custom = False
+        """Whether the certificate came from `--ui-cert`."""
         self.renew()
+
+    async def add_hsts(self, request: web.Request, response: web.StreamResponse) -> None:
+        """Ask browsers to always use TLS. Not with the node's certificate: HSTS forbids accepting an unknown one."""
+        del request
+        if self.custom:
+            response.headers["Strict-Transport-Security"] = HSTS
 
     def renew(self) -> None:
         """Take what is there now: connections from here on have it."""
         cert = self._config.page_certificate
         key = cert
-        if not cert.exists():
+        self.custom = cert.exists()
+        if not self.custom:
             cert, key = self._config.certs / "node.pem", self._config.certs / "node.key"
         found = cert.stat().st_mtime, key.stat().st_mtime
         if found != self._loaded:
@@ -106,6 +116,7 @@ async def serve(config: NodeConfig, control: str, listening: socket.socket) -> N
     clock, certificate = SystemClock(), Certificate(config)
     async with Client(control) as client:
         app = application(PasswordAuth(client, clock), clock, anywhere)
+        app.on_response_prepare.append(certificate.add_hsts)
         silent = Silent(app)
         runner = await serving(app)
         try:

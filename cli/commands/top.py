@@ -6,9 +6,10 @@ import asyncio
 import shutil
 import sys
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from contextlib import aclosing
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import click
 
@@ -18,6 +19,7 @@ from cli.compose.stats import CLEAR, PAUSE, Shares
 from cli.lazy import GoCommand
 from cli.output import rows
 from cli.output.table import Layout, formatted, row
+from pyswarm import api
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState
@@ -26,7 +28,9 @@ from pyswarm.status.replica_counts import counts_of
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-NODES = Layout(columns=("Node", "Status", "Tasks", "CPU", "Memory", "Trouble"), headers={"CPU": "CPU %"})
+NODES = Layout(
+    columns=("Node", "Status", "Tasks", "CPU", "Memory", "Disk", "Warnings"), headers={"CPU": "CPU %"}
+)
 SERVICES = Layout(
     columns=("Service", "Replicas", "CPU", "Memory", "In", "Out"),
     headers={"CPU": "CPU %", "In": "NET IN/S", "Out": "NET OUT/S"},
@@ -78,6 +82,7 @@ class Watch:
         tasks: Sequence[Task],
         figures: Iterable[ContainerStats],
         height: int,
+        machines: Iterable[api.Use] = (),
     ) -> str:
         """Render the screen with as many services as fit, highest CPU usage first."""
         running = {task.id: task for task in tasks if task.status.state == TaskState.RUNNING}
@@ -89,7 +94,8 @@ class Watch:
                 if use is not None:
                     use.tasks += 1
                     self._add(use, seen.get(id), task)
-        first = formatted([_node(each, by_node[each.id]) for each in nodes], NODES)
+        by_machine = {each.id: each for each in machines}
+        first = formatted([_node(each, by_node[each.id], by_machine.get(each.id)) for each in nodes], NODES)
         counts = counts_of(services, tasks)
         order = sorted(services, key=lambda each: (-by_service[each.id].cpu, each.spec.name))
         room = max(3, height - first.count("\n") - 4)
@@ -109,7 +115,10 @@ class Watch:
         use.sent += sent
 
 
-def _node(node: Node, use: Use) -> Struct:
+def _node(node: Node, use: Use, whole: api.Use | None) -> Struct:
+    """Return a node's row. If its agent does not report the `whole` machine, show its containers' usage."""
+    cpu, memory = (whole.cpu, whole.memory) if whole else (use.cpu, use.memory)
+    scope = "" if whole else " (containers)"
     machine = node.description.resources
     processors = machine.nano_cpus / 1e9
     return row(
@@ -118,9 +127,10 @@ def _node(node: Node, use: Use) -> Struct:
         if node.spec.availability == "active" or node.status.state != NodeState.READY
         else node.spec.availability.capitalize(),
         Tasks=str(use.tasks),
-        CPU=f"{use.cpu / processors * 100 if processors else 0:.1f}",
-        Memory=f"{human.binary_size(use.memory)} / {human.binary_size(machine.memory)}",
-        Trouble=", ".join(dict.fromkeys(each.check for each in node.description.findings)),
+        CPU=f"{cpu / processors * 100 if processors else 0:.1f}",
+        Memory=f"{human.binary_size(memory)} / {human.binary_size(machine.memory)}{scope}",
+        Disk=f"{human.binary_size(whole.disk)} / {human.binary_size(whole.disk_size)}" if whole else "",
+        Warnings=", ".join(dict.fromkeys(each.check for each in node.description.findings)),
     )
 
 
@@ -150,14 +160,19 @@ def top(context: click.Context, name: str | None, options: tuple[str, ...], no_s
     current_app().run(lambda client: _watch(client, no_stream or not sys.stdout.isatty()))
 
 
+async def _machines(client: Client) -> Sequence[api.Use]:
+    async with aclosing(cast("AsyncGenerator[api.FiguresResponse]", client.figures())) as reports:
+        return (await anext(reports)).machines
+
+
 async def _watch(client: Client, once: bool) -> None:
     watch = Watch()
     while True:
-        nodes, services, tasks, figures = await asyncio.gather(
-            client.nodes(), client.services(), client.tasks(), client.stats()
+        nodes, services, tasks, figures, machines = await asyncio.gather(
+            client.nodes(), client.services(), client.tasks(), client.stats(), _machines(client)
         )
         height = 10**6 if once else shutil.get_terminal_size().lines
-        text = watch.text(nodes, services, tasks, figures, height)
+        text = watch.text(nodes, services, tasks, figures, height, machines)
         click.echo(text if once else f"{CLEAR}{time.strftime('%X')}\n{text}", nl=False)
         if once:
             return

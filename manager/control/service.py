@@ -150,6 +150,7 @@ class Control:
         people = UserService(controller, clock, builder.seal, builder.unseal)
         self.users, self.save_user, self.remove_user = people.users, people.save_user, people.remove_user
         self.set_password, self.sign_in, self.sign_out = people.set_password, people.sign_in, people.sign_out
+        self.renew_session = people.renew_session
         self.events = Events(controller, clock).stream
 
     def _access(self, view: View, peer: Peer) -> Access:

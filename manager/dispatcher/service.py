@@ -446,6 +446,8 @@ class Dispatcher:
             await self._controller.submit(lambda tx: redescribe(tx, description, peer))
         if request.stats:
             await self._controller.read(lambda view: self._take_stats(view, request.stats, peer))
+        if request.machine and (node := self._controller.state.view.get(Node, peer.node_id)):
+            self.figures.take_machine(node, request.machine)
         if request.updates:
             await self._controller.submit(lambda tx: report(tx, request.updates, peer))
         return Empty()

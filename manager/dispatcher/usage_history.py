@@ -1,21 +1,23 @@
-"""What the tasks of each service and of each node use, now and over the last hour.
+"""The resource usage of services, nodes and machines, now and over the last hour.
 
-For people who look, and kept by the leader alone: a new one begins a new hour.
+Only the leader keeps it, in memory, so the history starts again after a leader change.
 """
 
 from __future__ import annotations
 
 from array import array
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from pyswarm.api import FiguresResponse, Use
+from pyswarm.api import FiguresResponse, MachineStats, Use
 from pyswarm.clock import Clock
-from pyswarm.objects import ContainerStats, Task
+from pyswarm.objects import ContainerStats, Node, Task
 
 MINUTE = 60.0
 HOUR = 60
 """Minutes that are remembered."""
+STALE = 30.0
+"""Seconds without a report after which a machine's usage is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,16 +29,18 @@ class _TaskUse:
 
 
 class _Past:
-    """The last minutes of one service or node."""
+    """One value per minute for a service, node or machine."""
 
-    __slots__ = ("cpu", "memory")
+    __slots__ = ("cpu", "disk", "memory")
 
     def __init__(self) -> None:
         self.cpu = array("f")
         self.memory = array("f")
+        self.disk = array("f")
 
-    def add(self, cpu: float, memory: float) -> None:
-        for series, value in ((self.cpu, cpu), (self.memory, memory)):
+    def add(self, *values: float) -> None:
+        """Append CPU, memory and, for a machine, disk usage."""
+        for series, value in zip((self.cpu, self.memory, self.disk), values, strict=False):
             series.append(value)
             del series[:-HOUR]
 
@@ -47,6 +51,9 @@ class Figures:
         self._tasks: dict[str, _TaskUse] = {}
         self._services: dict[str, _Past] = {}
         self._nodes: dict[str, _Past] = {}
+        self._machines: dict[str, tuple[float, Use]] = {}
+        """The time and content of each machine's last report."""
+        self._machine_pasts: dict[str, _Past] = {}
         self._next = 0.0
         """When the minute that is going on ends."""
 
@@ -57,6 +64,25 @@ class Figures:
         used = max(0, now.cpu_nanos - before.cpu_nanos) if before is not None else 0
         cpu = used / 1e9 / seconds if seconds > 0 else 0.0
         self._tasks[task.id] = _TaskUse(task.service_id, task.node_id, cpu, now.memory)
+
+    def take_machine(self, node: Node, stats: MachineStats) -> None:
+        """Record a machine's report."""
+        self._end_minute()
+        share = min(stats.cpu_share, 1.0) if stats.cpu_share > 0 else 0.0
+        cpu = round(share * node.description.resources.nano_cpus / 1e9, 3)
+        use = Use(id=node.id, cpu=cpu, memory=stats.memory, disk=stats.disk, disk_size=stats.disk_size)
+        self._machines[node.id] = (self._clock.monotonic(), use)
+
+    def _current_machines(self) -> list[Use]:
+        oldest = self._clock.monotonic() - STALE
+        self._machines = {id: report for id, report in self._machines.items() if report[0] >= oldest}
+        return [self._machines[id][1] for id in sorted(self._machines)]
+
+    def _with_past(self, use: Use) -> Use:
+        past = self._machine_pasts.get(use.id) or _Past()
+        return replace(
+            use, cpu_hour=tuple(past.cpu), memory_hour=tuple(past.memory), disk_hour=tuple(past.disk)
+        )
 
     def forget(self, task_id: str) -> None:
         self._tasks.pop(task_id, None)
@@ -69,6 +95,10 @@ class Figures:
             services, nodes = self._sums()
             _remember(self._services, services)
             _remember(self._nodes, nodes)
+            _remember(
+                self._machine_pasts,
+                {use.id: (use.cpu, use.memory, use.disk) for use in self._current_machines()},
+            )
         self._next = now + MINUTE
 
     def _sums(self) -> tuple[Mapping[str, tuple[float, int]], Mapping[str, tuple[float, int]]]:
@@ -88,6 +118,7 @@ class Figures:
         return FiguresResponse(
             services=tuple(_uses(services, self._services if past else {})),
             nodes=tuple(_uses(nodes, self._nodes if past else {})),
+            machines=tuple(self._with_past(use) if past else use for use in self._current_machines()),
             tasks=tuple(
                 Use(id=id, cpu=round(use.cpu, 3), memory=use.memory)
                 for id, use in sorted(self._tasks.items())
@@ -96,11 +127,11 @@ class Figures:
         )
 
 
-def _remember(pasts: dict[str, _Past], sums: Mapping[str, tuple[float, int]]) -> None:
+def _remember(pasts: dict[str, _Past], sums: Mapping[str, tuple[float, ...]]) -> None:
     for gone in [owner for owner in pasts if owner not in sums]:
         del pasts[gone]
-    for owner, (cpu, memory) in sums.items():
-        pasts.setdefault(owner, _Past()).add(cpu, memory)
+    for owner, values in sums.items():
+        pasts.setdefault(owner, _Past()).add(*values)
 
 
 def _uses(sums: Mapping[str, tuple[float, int]], pasts: Mapping[str, _Past]) -> Iterable[Use]:

@@ -71,6 +71,19 @@ class AssignmentsRequest(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MachineStats(Message):
+    """The resource usage of a node's whole machine."""
+
+    cpu_share: float = 0.0
+    """From 0 (idle) to 1 (all cores busy)."""
+    memory: int = 0
+    """Bytes in use, not counting caches that can be dropped."""
+    disk: int = 0
+    """Bytes in use on the file system of the node's state directory."""
+    disk_size: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class UpdateStatusRequest(Message):
     session_id: str
     updates: tuple[TaskStatusUpdate, ...] = ()
@@ -79,6 +92,7 @@ class UpdateStatusRequest(Message):
     """The last `Assignments.acknowledge` number whose tables the node has applied."""
     description: NodeDescription | None = None
     """The node's description, if it has changed during the session."""
+    machine: MachineStats | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

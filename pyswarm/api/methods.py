@@ -138,6 +138,7 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "SetPassword", SetPasswordRequest, Empty, roles=_CONTROL),
     Method("Control", "SignIn", SignInRequest, SignInResponse, roles=_CONTROL),
     Method("Control", "SignOut", Empty, Empty, roles=_CONTROL),
+    Method("Control", "RenewSession", Empty, Empty, roles=_CONTROL),
     Method("Dispatcher", "Session", SessionRequest, SessionMessage, server_stream=True, roles=_NODE),
     Method("Dispatcher", "Heartbeat", HeartbeatRequest, HeartbeatResponse, roles=_NODE),
     Method(

@@ -39,6 +39,10 @@ class Use(Message):
     cpu_hour: tuple[float, ...] = ()
     """One value per minute over the last hour, newest last. Sent only in the first message."""
     memory_hour: tuple[float, ...] = ()
+    disk: int = 0
+    """Bytes; only for machines, like the next two fields."""
+    disk_size: int = 0
+    disk_hour: tuple[float, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,3 +50,5 @@ class FiguresResponse(Message):
     nodes: tuple[Use, ...] = ()
     services: tuple[Use, ...] = ()
     tasks: tuple[Use, ...] = ()
+    machines: tuple[Use, ...] = ()
+    """The usage of each node's whole machine; `nodes` counts only containers. Agents before 0.3.0 do not report it."""

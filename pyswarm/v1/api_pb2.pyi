@@ -540,28 +540,36 @@ class FiguresRequest(_message.Message):
     def __init__(self, services: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Use(_message.Message):
-    __slots__ = ("id", "cpu", "memory", "cpu_hour", "memory_hour")
+    __slots__ = ("id", "cpu", "memory", "cpu_hour", "memory_hour", "disk", "disk_size", "disk_hour")
     ID_FIELD_NUMBER: _ClassVar[int]
     CPU_FIELD_NUMBER: _ClassVar[int]
     MEMORY_FIELD_NUMBER: _ClassVar[int]
     CPU_HOUR_FIELD_NUMBER: _ClassVar[int]
     MEMORY_HOUR_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
+    DISK_SIZE_FIELD_NUMBER: _ClassVar[int]
+    DISK_HOUR_FIELD_NUMBER: _ClassVar[int]
     id: str
     cpu: float
     memory: int
     cpu_hour: _containers.RepeatedScalarFieldContainer[float]
     memory_hour: _containers.RepeatedScalarFieldContainer[float]
-    def __init__(self, id: _Optional[str] = ..., cpu: _Optional[float] = ..., memory: _Optional[int] = ..., cpu_hour: _Optional[_Iterable[float]] = ..., memory_hour: _Optional[_Iterable[float]] = ...) -> None: ...
+    disk: int
+    disk_size: int
+    disk_hour: _containers.RepeatedScalarFieldContainer[float]
+    def __init__(self, id: _Optional[str] = ..., cpu: _Optional[float] = ..., memory: _Optional[int] = ..., cpu_hour: _Optional[_Iterable[float]] = ..., memory_hour: _Optional[_Iterable[float]] = ..., disk: _Optional[int] = ..., disk_size: _Optional[int] = ..., disk_hour: _Optional[_Iterable[float]] = ...) -> None: ...
 
 class FiguresResponse(_message.Message):
-    __slots__ = ("nodes", "services", "tasks")
+    __slots__ = ("nodes", "services", "tasks", "machines")
     NODES_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
+    MACHINES_FIELD_NUMBER: _ClassVar[int]
     nodes: _containers.RepeatedCompositeFieldContainer[Use]
     services: _containers.RepeatedCompositeFieldContainer[Use]
     tasks: _containers.RepeatedCompositeFieldContainer[Use]
-    def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
+    machines: _containers.RepeatedCompositeFieldContainer[Use]
+    def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., machines: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
 
 class SessionRequest(_message.Message):
     __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks")
@@ -623,19 +631,33 @@ class AssignmentsRequest(_message.Message):
     session_id: str
     def __init__(self, session_id: _Optional[str] = ...) -> None: ...
 
+class MachineStats(_message.Message):
+    __slots__ = ("cpu_share", "memory", "disk", "disk_size")
+    CPU_SHARE_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_FIELD_NUMBER: _ClassVar[int]
+    DISK_FIELD_NUMBER: _ClassVar[int]
+    DISK_SIZE_FIELD_NUMBER: _ClassVar[int]
+    cpu_share: float
+    memory: int
+    disk: int
+    disk_size: int
+    def __init__(self, cpu_share: _Optional[float] = ..., memory: _Optional[int] = ..., disk: _Optional[int] = ..., disk_size: _Optional[int] = ...) -> None: ...
+
 class UpdateStatusRequest(_message.Message):
-    __slots__ = ("session_id", "updates", "stats", "applied", "description")
+    __slots__ = ("session_id", "updates", "stats", "applied", "description", "machine")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     UPDATES_FIELD_NUMBER: _ClassVar[int]
     STATS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
+    MACHINE_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     updates: _containers.RepeatedCompositeFieldContainer[_objects_pb2.TaskStatusUpdate]
     stats: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ContainerStats]
     applied: int
     description: _objects_pb2.NodeDescription
-    def __init__(self, session_id: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[_objects_pb2.TaskStatusUpdate, _Mapping]]] = ..., stats: _Optional[_Iterable[_Union[_objects_pb2.ContainerStats, _Mapping]]] = ..., applied: _Optional[int] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ...) -> None: ...
+    machine: MachineStats
+    def __init__(self, session_id: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[_objects_pb2.TaskStatusUpdate, _Mapping]]] = ..., stats: _Optional[_Iterable[_Union[_objects_pb2.ContainerStats, _Mapping]]] = ..., applied: _Optional[int] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., machine: _Optional[_Union[MachineStats, _Mapping]] = ...) -> None: ...
 
 class ListenRequest(_message.Message):
     __slots__ = ("session_id",)

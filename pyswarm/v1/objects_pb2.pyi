@@ -1438,12 +1438,14 @@ class Grant(_message.Message):
     def __init__(self, role: _Optional[str] = ..., stack: _Optional[str] = ...) -> None: ...
 
 class SignedIn(_message.Message):
-    __slots__ = ("digest", "ends")
+    __slots__ = ("digest", "ends", "limit")
     DIGEST_FIELD_NUMBER: _ClassVar[int]
     ENDS_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
     digest: bytes
     ends: float
-    def __init__(self, digest: _Optional[bytes] = ..., ends: _Optional[float] = ...) -> None: ...
+    limit: float
+    def __init__(self, digest: _Optional[bytes] = ..., ends: _Optional[float] = ..., limit: _Optional[float] = ...) -> None: ...
 
 class User(_message.Message):
     __slots__ = ("id", "name", "grants", "password", "sessions", "created_at")

@@ -100,7 +100,7 @@ def test_an_operator_deploys_a_stack_of_their_own(shared: Cluster, tmp_path: Pat
 
 def test_a_users_context_and_session_are_held_to_the_role(shared: Cluster, tmp_path: Path) -> None:
     """On the command line of another machine, and on the page that the manager serves; until the user is removed."""
-    shared.cli("user", "create", "eve", "--password-stdin", input="correct horse\n")
+    shared.cli("user", "create", "eve", "--password-stdin", input="correct horse battery\n")
     home, file = context_of(shared, "eve", tmp_path), tmp_path / "eve.pyswarmcontext"
     assert far(home, "node", "ls", "-q").stdout.split() == [shared.config.node_id]
     for command in (("secret", "create", "s", str(file)), ("join-token", "worker"), ("user", "ls")):
@@ -125,9 +125,9 @@ def test_a_users_context_and_session_are_held_to_the_role(shared: Cluster, tmp_p
             return False
 
     until(page, "the manager serves the page")
-    entered = ask("POST", "/api/session", {"name": "eve", "password": "correct horse"})
+    entered = ask("POST", "/api/session", {"name": "eve", "password": "correct horse battery"})
     cookie = entered.headers["Set-Cookie"].partition(";")[0]
-    assert "Secure" in entered.headers["Set-Cookie"]
+    assert "Secure" in entered.headers["Set-Cookie"] and cookie.startswith("__Host-")
     assert json.loads(ask("GET", "/api/session", cookie=cookie).body)["person"]["name"] == "eve"
     assert shared.cli("user", "rm", "eve") == "eve\n"
     assert "removed" in far(home, "node", "ls").stderr

@@ -21,19 +21,19 @@ def swarm(tmp_path):
 def test_users_are_made_changed_listed_and_removed(swarm, tmp_path):
     assert swarm("user", "create", "ann").stdout == "ann\n"
     given = ("--role", "viewer", "--role", "operator=shop,blog", "--password-stdin")
-    swarm("user", "create", "bob", *given, input="correct horse\n")
+    swarm("user", "create", "bob", *given, input="correct horse battery\n")
     lines = swarm("user", "ls").stdout.splitlines()
     assert lines[0].split() == ["NAME", "ROLES", "CREATED"]
     assert " ".join(lines[1].split()).startswith("ann viewer ")
     assert " ".join(lines[2].split()).startswith("bob operator=blog,shop viewer ")
     swarm("user", "update", "ann", "--role", "admin")
     assert json.loads(swarm("user", "ls", "--format", "json").stdout.splitlines()[0])["Roles"] == "admin"
-    swarm("user", "password", "bob", "--password-stdin", input="battery staple\n")
+    swarm("user", "password", "bob", "--password-stdin", input="battery staple horse\n")
     assert (
         "did you mean bob"
-        in swarm("user", "password", "bop", "--password-stdin", input="longer one\n", code=1).stderr
+        in swarm("user", "password", "bop", "--password-stdin", input="a much longer one\n", code=1).stderr
     )
-    assert "8 characters" in swarm("user", "password", "bob", "--password-stdin", input="x\n", code=1).stderr
+    assert "15 characters" in swarm("user", "password", "bob", "--password-stdin", input="x\n", code=1).stderr
     swarm("context", "export", "laptop", str(tmp_path / "file"), "--user", "bob")
     assert swarm("user", "rm", "ann", "bob").stdout == "ann\nbob\n"
     assert "no such user" in swarm("user", "rm", "ann", code=1).stderr.lower()

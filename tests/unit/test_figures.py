@@ -5,7 +5,10 @@ from __future__ import annotations
 import pytest
 
 from manager.dispatcher.usage_history import HOUR, MINUTE, Figures
-from pyswarm.objects import ContainerStats, Task
+from node_agent.health.usage import MachineUsage
+from pyswarm.api import MachineStats
+from pyswarm.objects import ContainerStats, Node, NodeDescription, Task
+from pyswarm.specs import Resources
 
 
 class Clock:
@@ -68,3 +71,29 @@ def test_what_has_gone_is_forgotten():
         _report(figures, _task("b", "db", "n1"), minute * MINUTE, 1)
     assert [use.id for use in figures.now(past=True).services] == ["db"]
     assert not figures._services.get("web")
+
+
+def test_a_machine_reports_all_its_processes(tmp_path):
+    stat = tmp_path / "stat"
+    usage = MachineUsage(tmp_path, stat)
+    stat.write_text("cpu  100 0 100 700 100 0 0 0 50 0\n")
+    assert usage.sample().cpu_share == 0.2
+    stat.write_text("cpu  170 0 105 720 105 0 0 0 90 0\n")
+    found = usage.sample()
+    assert found.cpu_share == 0.75
+    assert found.memory > 0 and 0 < found.disk <= found.disk_size
+
+
+def test_a_machines_usage_is_kept_until_it_stops_reporting():
+    clock = Clock()
+    figures = Figures(clock)
+    node = Node(id="n1", description=NodeDescription(resources=Resources(nano_cpus=4 * 10**9)))
+    for _ in range(13):
+        figures.take_machine(node, MachineStats(cpu_share=0.5, memory=7, disk=3, disk_size=9))
+        clock.at += 5
+    (use,) = figures.now(past=True).machines
+    assert (use.cpu, use.memory, use.disk_size, use.cpu_hour, use.disk_hour) == (2.0, 7, 9, (2.0,), (3.0,))
+    figures.take_machine(node, MachineStats(cpu_share=float("nan")))
+    assert figures.now().machines[0].cpu == 0
+    clock.at += MINUTE
+    assert figures.now().machines == ()

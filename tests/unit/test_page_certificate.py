@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import time
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
+from aiohttp import web
 
 from manager.control.auth.redaction import blanked
 from manager.control.ui_certificate import with_page_key
@@ -14,6 +16,7 @@ from pyswarm.objects import Cluster
 from pyswarm.specs import ClusterSpec
 from pyswarm.transport import pki
 from pyswarm.validation import validate
+from web.main import Certificate
 
 PAIR = pki.create_root(time.time())
 
@@ -44,3 +47,16 @@ def test_what_is_no_address(address):
     with pytest.raises(Invalid, match="ui_addr"):
         validate.cluster(ClusterSpec(ui_addr=address))
     validate.cluster(ClusterSpec(ui_addr="[::]:8443"))
+
+
+async def test_hsts_is_sent_only_with_a_supplied_certificate(tmp_path):
+    config = SimpleNamespace(page_certificate=tmp_path / "page.pem", certs=tmp_path)
+    (tmp_path / "node.pem").write_bytes(PAIR.cert)
+    (tmp_path / "node.key").write_bytes(PAIR.key)
+    certificate, response = Certificate(config), web.Response()
+    await certificate.add_hsts(None, response)
+    assert "Strict-Transport-Security" not in response.headers
+    config.page_certificate.write_bytes(PAIR.cert + PAIR.key)
+    certificate.renew()
+    await certificate.add_hsts(None, response)
+    assert response.headers["Strict-Transport-Security"] == "max-age=2592000"

@@ -24,7 +24,7 @@ from web.auth import highest
 from web.main import Silent, anywhere
 from web.password_auth import PasswordAuth
 
-PASSWORD = "correct horse"
+PASSWORD = "correct horse battery"
 
 
 @pytest.fixture(autouse=True)
@@ -137,7 +137,7 @@ async def test_administrators_say_who_comes_in_and_everybody_has_a_password_of_t
         assert [each["roles"] for each in found if each["name"] == "tom"] == ["operator=blog viewer"]
         assert (await ask("DELETE", "/api/people/tom", session=boss))[0] == 200
         assert (await enter(ask, "tom"))[0] == 403
-        other = "battery staple"
+        other = "battery staple horse"
         assert (await ask("POST", "/api/password", {"name": "boss", "password": other}, ann))[0] == 403
         assert (await ask("POST", "/api/password", {"password": other}, ann))[0] == 403
         assert (await ask("POST", "/api/password", {"password": other, "current": PASSWORD}, ann))[0] == 200

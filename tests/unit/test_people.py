@@ -480,10 +480,10 @@ async def test_events_say_who_asked():
         async with aclosing(c.api.events(EventsRequest(), ROOT)) as events:
             coming = asyncio.ensure_future(anext(events))
             await asyncio.sleep(0.05)
-            ann = await c.person("ann", SHOP, password="correct horse")
+            ann = await c.person("ann", SHOP, password="correct horse battery")
             first = await coming
             assert (first.kind, first.action, first.name, first.by) == ("user", "create", "ann", "root")
-            await c.sign_in("ann", "correct horse")
+            await c.sign_in("ann", "correct horse battery")
             await c.create(ann, service=service())
             made = await anext(events)
             assert (made.kind, made.action, made.name, made.by) == ("service", "create", "shop_web", "ann")
@@ -514,8 +514,10 @@ async def test_contexts_are_of_who_asks():
 
 async def test_sessions_end_with_the_password_and_cannot_be_used_again():
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse")
-        sessions = [Peer("user", session=(await c.sign_in("ann", "correct horse")).session) for _ in range(2)]
+        await c.person("ann", SHOP, password="correct horse battery")
+        sessions = [
+            Peer("user", session=(await c.sign_in("ann", "correct horse battery")).session) for _ in range(2)
+        ]
         assert (await c.api.info(Empty(), sessions[0])).user.name == "ann"
         await c.api.sign_out(Empty(), sessions[0])
         with pytest.raises(PermissionDenied, match="sign in"):
@@ -523,22 +525,22 @@ async def test_sessions_end_with_the_password_and_cannot_be_used_again():
         await c.api.info(Empty(), sessions[1])
         with pytest.raises(PermissionDenied, match="not right"):
             await c.api.set_password(
-                SetPasswordRequest(password="battery staple", current="guess"), sessions[1]
+                SetPasswordRequest(password="battery staple horse", current="guess"), sessions[1]
             )
-        change = SetPasswordRequest(password="battery staple", current="correct horse")
+        change = SetPasswordRequest(password="battery staple horse", current="correct horse battery")
         await c.api.set_password(change, sessions[1])
         with pytest.raises(PermissionDenied):
             await c.api.info(Empty(), sessions[1])
         with pytest.raises(PermissionDenied):
-            await c.sign_in("ann", "correct horse")
-        await c.sign_in("ann", "battery staple")
+            await c.sign_in("ann", "correct horse battery")
+        await c.sign_in("ann", "battery staple horse")
         stored = await c.leader.controller.read(lambda view: wire.to_bytes(view.cluster))
         assert b"battery" not in stored
 
 
 async def test_nothing_that_is_secret_is_shown_to_anybody():
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse")
+        await c.person("ann", SHOP, password="correct horse battery")
         await c.create(ROOT, secret=SecretSpec(name="key", data=b"content"))
         for answer in (
             await c.api.users(Empty(), ROOT),
@@ -554,8 +556,8 @@ async def test_passwords_cannot_be_tried_out(monkeypatch):
         users.passwords, "fits", lambda password, stored: password == "right" and bool(stored)
     )
     async with cluster() as c:
-        await c.person("ann", SHOP, password="correct horse")
-        for name in ("ann", "nobody", "ann", "ann", "ann"):
+        await c.person("ann", SHOP, password="correct horse battery")
+        for name in ("ann", "nobody", "ann", "ann", "ann", "ann"):
             with pytest.raises(PermissionDenied, match=users.WRONG):
                 await c.sign_in(name, "guess")
         with pytest.raises(PermissionDenied, match="too many wrong passwords"):
@@ -565,9 +567,9 @@ async def test_passwords_cannot_be_tried_out(monkeypatch):
 
 def test_a_password_is_known_by_its_digest(monkeypatch):
     monkeypatch.undo()
-    stored = passwords.digest("correct horse")
-    assert passwords.fits("correct horse", stored) and not passwords.fits("correct hors", stored)
-    assert stored != passwords.digest("correct horse") and not passwords.fits("", b"")
+    stored = passwords.digest("correct horse battery")
+    assert passwords.fits("correct horse battery", stored) and not passwords.fits("correct hors", stored)
+    assert stored != passwords.digest("correct horse battery") and not passwords.fits("", b"")
 
 
 def test_waits_grow_and_pass():
@@ -575,14 +577,32 @@ def test_waits_grow_and_pass():
     for now in range(10):
         attempts.failed("ann", "2001:db8::1", float(now))
     with pytest.raises(PermissionDenied, match="in 32 s"):
-        attempts.check("bob", "2001:db8::2", 9.0)
-    attempts.check("bob", "2001:db8:1::2", 9.0)
-    attempts.check("bob", "2001:db8::2", 41.0)
+        attempts.check("ann", "2001:db8::2", 9.0)
+    attempts.check("ann", "2001:db8:1::2", 9.0)
+    attempts.check("ann", "2001:db8::2", 41.0)
+
+
+def test_failures_behind_one_address_do_not_lock_out_other_users():
+    attempts = LoginRateLimiter()
+    attempts.succeeded("eve", "192.0.2.1")
+    for number in range(15):
+        attempts.failed("ann", "192.0.2.1", float(number))
+    attempts.check("bob", "192.0.2.1", 15.0)
+    for number in range(100):
+        attempts.failed(f"user{number}", "192.0.2.1", 20.0)
+    with pytest.raises(PermissionDenied, match="in 8 s"):
+        attempts.check("bob", "192.0.2.1", 20.0)
+    attempts.check("eve", "192.0.2.1", 20.0)
+
+
+def test_guessing_one_account_from_many_addresses_waits_long():
+    attempts = LoginRateLimiter()
+    attempts.succeeded("ann", "203.0.113.1")
     for source in range(30):
         attempts.failed("ann", f"192.0.2.{source}", 100.0)
-    with pytest.raises(PermissionDenied):
+    with pytest.raises(PermissionDenied, match="in 900 s"):
         attempts.check("ann", "198.51.100.1", 100.0)
-    attempts.check("ann", "198.51.100.1", 108.0)
+    attempts.check("ann", "203.0.113.1", 100.0)
 
 
 @pytest.mark.parametrize(
@@ -605,3 +625,27 @@ async def test_bad_users_change_nothing(request_, error):
         with pytest.raises(error):
             await c.api.save_user(request_, ROOT)
         assert await c.api.users(Empty(), ROOT) == before
+
+
+async def test_a_session_ends_when_idle_and_at_its_limit(monkeypatch):
+    now = [SystemClock().now()]
+    monkeypatch.setattr(SystemClock, "now", lambda self: now[0])
+    async with cluster() as c:
+        await c.person("ann", SHOP, password="correct horse battery")
+        idle, active = [
+            Peer("user", session=(await c.sign_in("ann", "correct horse battery")).session) for _ in range(2)
+        ]
+        limit = now[0] + users.SESSION
+        async with aclosing(c.api.events(EventsRequest(snapshot=True), active)) as events:
+            await anext(events)
+            while now[0] + users.IDLE - 60 < limit:
+                now[0] += users.IDLE - 60
+                await c.api.renew_session(Empty(), active)
+            await c.create(active, service=service())
+            while (await anext(events)).kind != "service":
+                pass  # renewing did not cut the stream
+        with pytest.raises(PermissionDenied, match="sign in"):
+            await c.api.renew_session(Empty(), idle)
+        now[0] = limit
+        with pytest.raises(PermissionDenied, match="sign in"):
+            await c.api.info(Empty(), active)

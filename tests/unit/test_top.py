@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cli.commands.top import Watch
+from pyswarm.api import Use
 from pyswarm.objects import ContainerStats, Node, Service, Task, TaskState
 from tests.unit.docker_engine import world
 
@@ -31,3 +32,12 @@ def test_what_takes_most_comes_first() -> None:
     assert "and" in watch.text(nodes, services, tasks, [later], 5).splitlines()[-1], (
         "what does not fit is counted"
     )
+
+
+def test_nodes_show_the_whole_machine() -> None:
+    node = next(each for each in world(1_000_000.0) if isinstance(each, Node))
+    cores = node.description.resources.nano_cpus / 1e9
+    machine = Use(id=node.id, cpu=cores / 2, memory=1 << 30, disk=5 << 30, disk_size=10 << 30)
+    shown = Watch().text([node], [], [], [], 50, [machine])
+    assert " 50.0 " in shown and "5GiB / 10GiB" in shown and "(containers)" not in shown
+    assert "(containers)" in Watch().text([node], [], [], [], 50)

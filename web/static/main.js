@@ -11,6 +11,7 @@ import { may, session } from "./session.js";
 import { views } from "./views.js";
 
 const BLINK = 2500; // milliseconds
+const RENEW = 120_000; // milliseconds between two renewals of the session
 
 let path = "/";
 
@@ -160,6 +161,15 @@ function lost() {
   const told = lostSince && Date.now() - lostSince >= BLINK;
   render(document.getElementById("lost"), told ? [icon("warn"), h("p", {}, h("strong", {}, "What you see may be old. "), cluster.lost)] : []);
 }
+
+// Only the user's own input keeps a session alive. The terminal's frame reports its keys as "activity".
+let renewed = 0;
+function active() {
+  if (session.auth !== "password" || !session.person || Date.now() - renewed < RENEW) return;
+  renewed = Date.now();
+  ask("PUT", "/api/session").catch(() => {});
+}
+for (const name of ["pointerdown", "keydown", "wheel", "activity"]) addEventListener(name, active, { passive: true, capture: true });
 
 let before = "";
 addEventListener("keydown", (event) => {

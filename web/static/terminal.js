@@ -108,4 +108,5 @@ async function begin() {
   });
 }
 
+addEventListener("keydown", () => parent.dispatchEvent(new Event("activity")), true);
 begin();

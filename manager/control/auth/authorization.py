@@ -112,10 +112,18 @@ class Guard:
         self, stream: AsyncGenerator[Any, None], peer: Peer, access: Access
     ) -> AsyncGenerator[Any, None]:
         tasks = self._streams.setdefault((peer, access), set())
-        end = None
+        end: asyncio.TimerHandle | None = None
+
+        def cut_when_session_ends() -> None:
+            nonlocal end
+            if (current := self._now(peer)) is None:
+                _cut(tasks)
+            else:  # look again at its end: it may have been renewed by then
+                left = current.until - self._clock.now()
+                end = asyncio.get_running_loop().call_later(left, cut_when_session_ends)
+
         if access.until:
-            left = access.until - self._clock.now()
-            end = asyncio.get_running_loop().call_later(left, _cut, tasks)
+            end = asyncio.get_running_loop().call_later(0, cut_when_session_ends)
         try:
             async with aclosing(until_cut(stream, tasks, _changed)) as messages:
                 async for message in messages:

@@ -1,30 +1,41 @@
-"""Slows down who guesses passwords: after some failures each further one costs a longer wait."""
+"""Slow down password guessing: after a few failed sign-ins, each further failure doubles the wait.
+
+Long waits apply to an account, not to an address, because many users can share one address behind a proxy or NAT. So
+that an attacker cannot lock a user out, an address from which the user has signed in before counts only its own
+failures for that account.
+"""
 
 from __future__ import annotations
 
 import ipaddress
+import math
 from collections import OrderedDict
-from collections.abc import Mapping
 from dataclasses import dataclass
 
 from pyswarm.errors import PermissionDenied
 
 REMEMBERED = 10_000
-"""Names and addresses; the oldest are forgotten first."""
+"""The maximum number of counters, and of known addresses. The oldest are dropped first."""
 MEMORY = 3600.0
-"""Seconds without a failure after which all is forgiven."""
+"""Seconds without a failure after which a counter is reset."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
     free: int
-    """Failures without a wait."""
+    """The number of failures allowed without a wait."""
     longest: float
-    """Seconds; the wait doubles up to this."""
+    """The longest wait, in seconds."""
 
 
-RULES: Mapping[str, Rule] = {"address": Rule(5, 900.0), "name": Rule(20, 8.0)}
-"""Many addresses may guess at one name: but who has that name is not to be kept out for long."""
+ACCOUNT_FROM_ADDRESS = Rule(5, 900.0)
+ACCOUNT = Rule(20, 900.0)
+"""For guessing one account's password from many addresses."""
+ADDRESS = Rule(30, 8.0)
+"""For trying many accounts from one address."""
+
+_Key = tuple[Rule, str, str]
+"""A rule, and the account and the network that it counts for; "" where it does not depend on one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,19 +45,20 @@ class _Failures:
 
 
 class LoginRateLimiter:
-    """Failures by address and by name."""
-
     def __init__(self) -> None:
-        self._failures: OrderedDict[tuple[str, str], _Failures] = OrderedDict()
+        self._failures: OrderedDict[_Key, _Failures] = OrderedDict()
+        self._known: OrderedDict[_Key, None] = OrderedDict()
+        """The accounts and addresses of successful sign-ins."""
 
     def check(self, name: str, source: str, now: float) -> None:
-        """Raises PermissionDenied while they have to wait."""
-        wait = max(self._wait(key, now) for key in _keys(name, source))
+        """Raise PermissionDenied if this sign-in has to wait."""
+        own, *shared = _keys(name, source)
+        wait = max(self._wait(key, now) for key in ([own] if own in self._known else [own, *shared]))
         if wait > 0:
-            raise PermissionDenied(f"too many wrong passwords: try again in {wait:.0f} s")
+            raise PermissionDenied(f"too many wrong passwords: try again in {math.ceil(wait)} s")
 
-    def _wait(self, key: tuple[str, str], now: float) -> float:
-        failures, rule = self._failures.get(key), RULES[key[0]]
+    def _wait(self, key: _Key, now: float) -> float:
+        failures, rule = self._failures.get(key), key[0]
         if failures is None or failures.count < rule.free or now - failures.last > MEMORY:
             return 0.0
         doubled = 2.0 ** min(failures.count - rule.free, 20)
@@ -54,23 +66,29 @@ class LoginRateLimiter:
 
     def failed(self, name: str, source: str, now: float) -> None:
         for key in _keys(name, source):
-            former = self._failures.pop(key, None)
-            count = former.count if former is not None and now - former.last <= MEMORY else 0
+            previous = self._failures.pop(key, None)
+            count = previous.count if previous is not None and now - previous.last <= MEMORY else 0
             self._failures[key] = _Failures(count + 1, now)
         while len(self._failures) > REMEMBERED:
             self._failures.popitem(last=False)
 
     def succeeded(self, name: str, source: str) -> None:
-        for key in _keys(name, source):
-            self._failures.pop(key, None)
+        """Reset the failures of this account from this address. Failures from other addresses still count."""
+        own = _keys(name, source)[0]
+        self._failures.pop(own, None)
+        self._known[own] = None
+        self._known.move_to_end(own)
+        while len(self._known) > REMEMBERED:
+            self._known.popitem(last=False)
 
 
-def _keys(name: str, source: str) -> tuple[tuple[str, str], tuple[str, str]]:
-    return ("address", _network(source)), ("name", name)
+def _keys(name: str, source: str) -> tuple[_Key, _Key, _Key]:
+    network = _network(source)
+    return (ACCOUNT_FROM_ADDRESS, name, network), (ACCOUNT, name, ""), (ADDRESS, "", network)
 
 
 def _network(source: str) -> str:
-    """Who has one IPv6 address has 2^64 of them."""
+    """Return the address, or its /64 for IPv6: one client usually has the whole prefix."""
     try:
         address = ipaddress.ip_address(source)
     except ValueError:

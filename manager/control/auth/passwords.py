@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from pyswarm.errors import Invalid
 
-SHORTEST = 8
+SHORTEST = 15
+"""OWASP's minimum for passwords without a second factor. Existing shorter passwords keep working."""
 LONGEST = 1024
 """Characters."""
 COST = 2**15
@@ -25,7 +26,7 @@ _SALT_BYTES = 16
 def check(password: str) -> None:
     """Raises Invalid for one that nobody should have."""
     if not SHORTEST <= len(password) <= LONGEST:
-        raise Invalid(f"a password has {SHORTEST} characters at least, and {LONGEST} at most")
+        raise Invalid(f"a password must have at least {SHORTEST} characters, and at most {LONGEST}")
 
 
 def digest(password: str) -> bytes:

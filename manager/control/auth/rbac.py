@@ -15,7 +15,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from manager.control.auth import privileges
 from manager.control.desired import DEFAULT_NETWORK
@@ -59,6 +59,7 @@ NEEDS: Mapping[str, PersonRole] = {
     "IssueClient": "viewer",  # for themselves
     "SetPassword": "viewer",  # their own
     "SignOut": "viewer",
+    "RenewSession": "viewer",
     "Create": "operator",
     "Update": "operator",
     "Remove": "operator",
@@ -85,7 +86,7 @@ class Access:
     user_id: str = ""
     grants: tuple[Grant, ...] | None = None
     """None: everything."""
-    until: float = 0.0
+    until: float = field(default=0.0, compare=False)
     """Unix time at which their session ends; 0 is never."""
 
     @property

@@ -43,7 +43,9 @@ MOST_GRANTS = 100
 MOST_SESSIONS = 10
 """Of one user; the oldest ends for a new one."""
 SESSION = 12 * 3600.0
-"""Seconds that somebody is signed in."""
+"""The longest duration of a session, in seconds."""
+IDLE = 1800.0
+"""Seconds without activity after which a session ends."""
 WAITING = 20
 """Passwords that may wait to be looked at: one at a time is, since each takes 32 MiB."""
 WRONG = "the name or the password is not right"
@@ -134,12 +136,32 @@ class UserService:
             if user is None or user.password != known.password:
                 raise PermissionDenied(WRONG)
             lasting = [each for each in user.sessions if each.ends > now][1 - MOST_SESSIONS :]
-            session = SignedIn(digest=session_digest(token), ends=now + SESSION)
+            session = SignedIn(digest=session_digest(token), ends=now + IDLE, limit=now + SESSION)
             _write(tx, _with(users, replace(user, sessions=(*lasting, session))))
 
         await self._controller.submit(write)
         log.info("%s has signed in from %s", known.name, request.source or "this machine")
-        return SignInResponse(session=token, ends=now + SESSION)
+        return SignInResponse(session=token, ends=now + IDLE)
+
+    async def renew_session(self, request: Empty, peer: Peer) -> Empty:
+        """Restart the idle timeout of the caller's session."""
+        digest = session_digest(peer.session)
+
+        def write(tx: Transaction) -> None:
+            users, ends = users_of(tx.view), tx.now + IDLE
+            for user in users:
+                renewed = tuple(
+                    replace(each, ends=min(ends, each.limit))
+                    if each.digest == digest and tx.now < each.ends < each.limit
+                    else each
+                    for each in user.sessions
+                )
+                if renewed != user.sessions:
+                    _write(tx, _with(users, replace(user, sessions=renewed)))
+
+        if peer.session:
+            await self._controller.submit(write)
+        return Empty()
 
     async def sign_out(self, request: Empty, peer: Peer) -> Empty:
         digest = session_digest(peer.session)
