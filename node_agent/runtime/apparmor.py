@@ -1,8 +1,7 @@
-"""The AppArmor profile that containers have by default on systems where AppArmor is on, as Docker's `docker-default`.
+"""The default AppArmor profile for containers, equivalent to Docker's `docker-default`.
 
-What to do is decided by values (`HostSupport`); `read` and `load` alone touch the machine. References: apparmor.d(5),
-apparmor_parser(8), github.com/moby/profiles.
-"""
+Decisions are made from a `HostSupport` value; only `read` and `load` touch the machine. References: apparmor.d(5),
+apparmor_parser(8), github.com/moby/profiles."""
 
 from __future__ import annotations
 
@@ -52,14 +51,14 @@ _RULES = """
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostSupport:
-    """What a system says of its AppArmor."""
+    """The host's AppArmor support."""
 
     enabled: str = ""
-    """/sys/module/apparmor/parameters/enabled: `Y` where the kernel has it on."""
+    """/sys/module/apparmor/parameters/enabled: `Y` if AppArmor is enabled in the kernel."""
     parser: str | None = None
     """Path of apparmor_parser, which loads profiles."""
     contained: bool = False
-    """This machine is a container itself: its profiles are its host's."""
+    """True if this machine is itself a container, so that its host controls the profiles."""
     own: str = ""
     """/proc/self/attr/current: `unconfined`, or the agent's profile and its mode."""
     files: frozenset[str] = frozenset()
@@ -70,12 +69,12 @@ INCLUDES = ("abi/3.0", "tunables/global", "abstractions/base")
 
 
 def applies(facts: HostSupport) -> bool:
-    """Whether containers get the profile."""
+    """Return whether containers get the profile."""
     return facts.enabled.startswith("Y") and facts.parser is not None and not facts.contained
 
 
 def profile(facts: HostSupport) -> str:
-    """The profile's text, for this system's parser."""
+    """Return the profile's text, adapted to this system's parser."""
     lines = ["abi <abi/3.0>,"] if "abi/3.0" in facts.files else []
     lines.append("#include <tunables/global>" if "tunables/global" in facts.files else "@{PROC}=/proc/")
     lines.append(f"profile {NAME} flags=(attach_disconnected,mediate_deleted) {{")
@@ -86,7 +85,7 @@ def profile(facts: HostSupport) -> str:
 
 
 def read() -> HostSupport:
-    """What this machine says."""
+    """Read this machine's AppArmor support."""
     return HostSupport(
         enabled=_text("/sys/module/apparmor/parameters/enabled"),
         parser=shutil.which("apparmor_parser", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"),
@@ -97,8 +96,8 @@ def read() -> HostSupport:
 
 
 def load(facts: HostSupport) -> str:
-    """Have the kernel know the profile, anew, since an upgrade may have changed it. The name to give containers; ""
-    where they get none."""
+    """Load the profile into the kernel, replacing any older version. Returns the profile name for containers, or "" if
+    they get none."""
     if not applies(facts) or facts.parser is None:
         return ""
     done = subprocess.run(

@@ -1,9 +1,8 @@
-"""A client's streams joined to those of a container's own process, over conmon's attach socket.
+"""Connects a client to the streams of a container's main process, through conmon's attach socket.
 
-The socket keeps packets apart: what comes is one byte for the stream and up to 8 KiB of data, what goes is read by
-the process. Closing our writing side ends the process's input, unless conmon is to leave that open; a terminal's has no
-end. See conmon(8), and `conn_sock.c` of its source.
-"""
+The socket preserves packet boundaries. Each incoming packet has one byte that identifies the stream and up to 8 KiB of
+data; outgoing packets are the process's input. Shutting down our writing side closes that input, unless conmon was told
+to leave it open or the container has a terminal. See conmon(8), and `conn_sock.c` in its source."""
 
 from __future__ import annotations
 
@@ -19,18 +18,18 @@ from node_agent.interfaces import ExecEvent, ExecInput
 from pyswarm.concurrency import run_concurrently, until_first
 
 _PACKET = 1 << 16
-"""Bytes that one packet from conmon holds at most, and more."""
+"""Receive buffer size in bytes, larger than any packet from conmon."""
 _PIECE = 8192
-"""Bytes of input in one packet: conmon's buffer is larger."""
+"""Bytes of input per packet. conmon's buffer is larger."""
 _STDERR = 3
 """conmon's first byte for the standard error stream; 2 is standard output."""
 _RESIZE = 1
-"""The control FIFO's word for a new size of the terminal."""
+"""The control FIFO's message type for resizing the terminal."""
 
 
 def connect(directory: Path) -> socket.socket:
-    """conmon's socket of a container. Raises OSError when there is none (yet). The directory's name may be longer
-    than a socket's name can be, so it is reached by descriptor."""
+    """Connect to a container's attach socket. Raises OSError if it does not exist (yet). The directory is opened by
+    descriptor, because its path may exceed the length limit for socket addresses."""
     stream = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     try:
         place = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
@@ -45,7 +44,7 @@ def connect(directory: Path) -> socket.socket:
 
 
 def resize(bundle: Path, rows: int, cols: int) -> None:
-    """Tell the container's terminal its size."""
+    """Set the size of the container's terminal."""
     with suppress(OSError):
         control = os.open(bundle / "ctl", os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         try:
@@ -55,7 +54,7 @@ def resize(bundle: Path, rows: int, cols: int) -> None:
 
 
 class Attachment:
-    """One client at a container's streams. Owns the socket."""
+    """One client attached to a container's streams. Owns the socket."""
 
     def __init__(
         self,
@@ -66,8 +65,8 @@ class Attachment:
         terminal: bool,
         holds_input: bool = False,
     ) -> None:
-        """`code` waits for the container's end and gives its exit code. `holds_input`: the client only watches, and
-        must not end the process's input when it leaves."""
+        """`code` waits for the container to exit and returns its exit code. With `holds_input`, the client only reads,
+        and the process's input must stay open when it disconnects."""
         self._stream = stream
         self._bundle = bundle
         self._code = code
@@ -76,8 +75,8 @@ class Attachment:
         self._detached = asyncio.Event()
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
-        """Output as it comes, then the exit code; 0 at once when the client detaches. Closing it leaves the process to
-        itself; where it `stays`, the caller lets it `idle` then."""
+        """Yield output as it arrives, then the exit code (0 immediately if the client detaches). Closing the generator
+        leaves the process running; if `stays` is true, the caller must then run `idle`."""
         try:
             async with run_concurrently(self._feed(source), self._detached.wait()) as (_, detaching):
                 while (data := await self._next(detaching)) is not None:
@@ -90,12 +89,12 @@ class Attachment:
 
     @property
     def stays(self) -> bool:
-        """Whether the socket is still needed when the client has gone."""
+        """Whether the socket must stay open after the client has disconnected."""
         return self._detached.is_set() or self._holds_input
 
     async def idle(self) -> None:
-        """Keep the process's input open for a client that has gone, until the process ends: conmon may take its end
-        for that of the input."""
+        """Keep the socket open until the process exits, after the client has disconnected. conmon could otherwise treat
+        the closed socket as the end of the input."""
         loop = asyncio.get_running_loop()
         try:
             while await loop.sock_recv(self._stream, _PACKET):
@@ -106,7 +105,7 @@ class Attachment:
             self._stream.close()
 
     async def _next(self, detaching: asyncio.Future[Literal[True]]) -> bytes | None:
-        """The next packet; None at the end, or when the client detached."""
+        """Return the next packet, or None at the end of the stream or when the client detaches."""
         async with run_concurrently(asyncio.get_running_loop().sock_recv(self._stream, _PACKET)) as (
             reading,
         ):
@@ -122,7 +121,8 @@ class Attachment:
             if kind == "detach":
                 self._detached.set()
                 return
-            with suppress(ConnectionError):  # nobody reads it any more: the rest is lost, as in any pipe
+            # The reader is gone: the remaining input is dropped, as with any pipe
+            with suppress(ConnectionError):
                 if kind == "resize":
                     self._on_resize(data)
                 elif kind == "eof":

@@ -1,10 +1,9 @@
-"""Devices by name, as their vendors describe them on the node: the Container Device Interface (CDI) 1.0.
+"""Support for the Container Device Interface (CDI) 1.0: devices that are requested by name.
 
-Tools such as `nvidia-ctk cdi generate` write files that say what a container needs for `nvidia.com/gpu=0`: device
-nodes, libraries, variables, hooks. A service names its devices (`devices: ["nvidia.com/gpu=0"]`), asks for some of a
-kind (`gpus: all`, `reservations.devices`), or reserves them for itself alone (`generic_resources`); here that becomes
-changes of its OCI configuration. Only `read` looks at the disk.
-"""
+Tools such as `nvidia-ctk cdi generate` write spec files that list what a container needs for `nvidia.com/gpu=0`: device
+nodes, libraries, variables and hooks. A service can name devices (`devices: ["nvidia.com/gpu=0"]`), request a kind
+(`gpus: all`, `reservations.devices`), or reserve them exclusively (`generic_resources`). This module turns those
+requests into changes to the OCI configuration. Only `read` accesses the disk."""
 
 from __future__ import annotations
 
@@ -22,24 +21,24 @@ from pyswarm.validation.devices import is_name, kind_of, serves
 log = logging.getLogger(__name__)
 
 DIRECTORIES = (Path("/etc/cdi"), Path("/var/run/cdi"))
-"""Where the descriptions are, the later ones before the earlier."""
+"""The directories with CDI spec files. Later ones take precedence."""
 ALL = "all"
-"""By custom the device that stands for all of its kind."""
+"""By convention, the device name that stands for all devices of a kind."""
 _SUPPORTED = frozenset(("env", "deviceNodes", "mounts", "hooks", "additionalGids"))
 _NEEDED = {"deviceNodes": ("path",), "mounts": ("hostPath", "containerPath"), "hooks": ("hookName", "path")}
-"""What each entry of an edit cannot do without."""
+"""The required keys in each kind of edit."""
 
 
 @dataclass(frozen=True, slots=True)
 class Device:
-    """What a container is given with one device."""
+    """A CDI device, and the edits that it makes to a container."""
 
     name: str
     """`vendor.com/class=name`."""
     edits: Json
     """The device's `containerEdits`."""
     common: Json
-    """Those of its description as a whole, which count once for all of its devices."""
+    """The spec file's top-level `containerEdits`, applied once for all its devices."""
 
     @property
     def kind(self) -> str:
@@ -47,20 +46,20 @@ class Device:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """Paths of its device nodes: two names for one device have the same."""
+        """The paths of its device nodes. Two names for the same device have the same paths."""
         return tuple(sorted(str(node.get("path")) for node in self.edits.get("deviceNodes") or ()))
 
 
 Devices = Mapping[str, Device]
-"""By name, in the order of the descriptions."""
+"""Devices by name, in the order of the spec files."""
 
 
 # ------------------------------------------------------------------------------------------ descriptions
 
 
 def read(directories: Iterable[Path] = ()) -> Devices:
-    """All devices described on this machine, in DIRECTORIES unless others are given. A description that cannot be
-    understood is left out, and logged."""
+    """Return all CDI devices on this machine, from DIRECTORIES by default. An invalid spec file is logged and
+    skipped."""
     found: dict[str, Device] = {}
     for directory in directories or DIRECTORIES:
         here: dict[str, Device] = {}
@@ -70,31 +69,31 @@ def read(directories: Iterable[Path] = ()) -> Devices:
             try:
                 for device in parse(path.read_text()):
                     if device.name in here:
-                        log.warning("%s describes %s, which another file does too", path, device.name)
+                        log.warning("%s defines %s, which another file also defines", path, device.name)
                     here[device.name] = device
             except (OSError, Invalid) as error:
-                log.warning("%s is no description of devices: %s", path, error)
+                log.warning("%s is not a valid CDI spec: %s", path, error)
         found.update(here)
     return found
 
 
 def parse(text: str) -> Sequence[Device]:
-    """The devices of one description (JSON or YAML). Raises Invalid."""
-    import yaml  # most nodes have no such devices
+    """Parse the devices of one spec file (JSON or YAML). Raises Invalid."""
+    import yaml  # imported late, because most nodes have no CDI devices
 
     try:
         spec = yaml.safe_load(text)
         if str(spec["cdiVersion"]).partition(".")[0] not in ("0", "1"):
-            raise Invalid(f"cdiVersion {spec['cdiVersion']} is not known: it is 0.x or 1.x")
+            raise Invalid(f"cdiVersion {spec['cdiVersion']} is not supported: it must be 0.x or 1.x")
         common = _edits(spec)
         devices = [
             Device(f"{spec['kind']}={device['name']}", _edits(device), common)
             for device in spec.get("devices") or ()
         ]
     except (yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
-        raise Invalid(f"it has not the form of CDI: {error!r}") from None
+        raise Invalid(f"it is not in CDI format: {error!r}") from None
     if wrong := [device.name for device in devices if not is_name(device.name)]:
-        raise Invalid(f"{wrong[0]!r} is no name of a device: vendor.com/class=name")
+        raise Invalid(f"{wrong[0]!r} is not a device name of the form vendor.com/class=name")
     return devices
 
 
@@ -104,13 +103,13 @@ def _edits(holder: Json) -> Json:
         for entry in edits.get(kind) or ():
             for name in needed:
                 if not isinstance(entry[name], str):
-                    raise Invalid(f"{kind}: {name} is no text: {entry[name]!r}")
+                    raise Invalid(f"{kind}: {name} is not a string: {entry[name]!r}")
     return edits
 
 
 def distinct(devices: Devices, kind: str) -> Sequence[Device]:
-    """The devices of a kind, each once, though it may have several names (an index and a UUID), and without the one
-    that stands for all."""
+    """Return each device of a kind once, even if it has several names (an index and a UUID). The `all` device is left
+    out."""
     once: dict[object, Device] = {}
     for device in devices.values():
         if device.kind == kind and device.name != f"{kind}={ALL}":
@@ -119,7 +118,7 @@ def distinct(devices: Devices, kind: str) -> Sequence[Device]:
 
 
 def resources(devices: Devices) -> tuple[GenericResource, ...]:
-    """What the node offers to reservations: each device by its name, under its kind."""
+    """Return the devices as generic resources that services can reserve."""
     kinds = dict.fromkeys(device.kind for device in devices.values())
     return tuple(
         GenericResource(kind=kind, string_value=device.name.partition("=")[2])
@@ -132,19 +131,19 @@ def resources(devices: Devices) -> tuple[GenericResource, ...]:
 
 
 def wants(task: Task) -> bool:
-    """Whether the task asks for any device by name or kind."""
+    """Return whether the task requests any device by name or kind."""
     return bool(task.spec.container.device_requests or _named(task))
 
 
 def _named(task: Task) -> list[str]:
-    """The devices that the scheduler has given to the task alone, then those that it asks for by name."""
+    """Return the devices that the scheduler reserved for the task, then those that it requests by name."""
     reserved = (f"{resource.kind}={resource.string_value}" for resource in task.assigned_generic)
     asked = (device.path_on_host for device in task.spec.container.devices)
     return [name for name in (*reserved, *asked) if is_name(name)]
 
 
 def chosen(task: Task, devices: Devices) -> Sequence[Device]:
-    """The devices that a task is to have. Raises Invalid, naming the field, when the node has not got them."""
+    """Return the devices for a task. Raises Invalid, naming the field, if the node lacks one."""
     names = _named(task)
     for index, request in enumerate(task.spec.container.device_requests):
         names += _requested(request, devices, f"device_requests[{index}]")
@@ -155,7 +154,7 @@ def chosen(task: Task, devices: Devices) -> Sequence[Device]:
 
 
 def _requested(request: DeviceRequest, devices: Devices, where: str) -> Sequence[str]:
-    """As Docker reads it: the named ones, else `count` of them, else all."""
+    """Resolve a device request as Docker does: the named devices, otherwise `count` devices, otherwise all."""
     if request.driver == "cdi":
         return request.device_ids
     kind = next(
@@ -175,22 +174,25 @@ def _requested(request: DeviceRequest, devices: Devices, where: str) -> Sequence
 
 
 def _listed(devices: Devices) -> str:
-    return ", ".join(devices) or "none (`nvidia-ctk cdi generate` and its like describe them in /etc/cdi)"
+    return (
+        ", ".join(devices)
+        or "none (generate CDI specs in /etc/cdi, for example with `nvidia-ctk cdi generate`)"
+    )
 
 
 # ------------------------------------------------------------------------------------------ the container
 
 
 def inject(config: Json, devices: Sequence[Device], look: Callable[[str], DeviceNode | None]) -> None:
-    """Change an OCI configuration as the devices ask for. `look` finds a device node of the machine. Raises Invalid
-    for what cannot be had."""
+    """Apply the devices' edits to an OCI configuration. `look` finds a device node on the host. Raises Invalid if an
+    edit cannot be applied."""
     done: list[Json] = []
     for device in devices:
         for edits in (device.common, device.edits):
             if edits and not any(edits is other for other in done):
                 done.append(edits)
                 _apply(config, edits, device.name, look)
-    config["linux"] = config.pop("linux")  # has to be the last
+    config["linux"] = config.pop("linux")  # must be the last key
 
 
 def _apply(config: Json, edits: Json, name: str, look: Callable[[str], DeviceNode | None]) -> None:
@@ -214,7 +216,7 @@ def _apply(config: Json, edits: Json, name: str, look: Callable[[str], DeviceNod
 
 
 def _add_node(config: Json, node: Json, name: str, look: Callable[[str], DeviceNode | None]) -> None:
-    """The device node as described, and for what is not said there as the machine has it."""
+    """Add a device node as specified, taking unspecified attributes from the host's node."""
     path, source = node["path"], node.get("hostPath") or node["path"]
     there = look(source)
     if there is None and (node.get("type") is None or node.get("major") is None):

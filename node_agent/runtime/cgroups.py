@@ -1,9 +1,8 @@
-"""Control groups: which hierarchies this machine has, where a container's are, what their files say.
+"""Control groups: the host's hierarchies, the paths of containers' cgroups, and their usage files.
 
-Works the same over v1 (one hierarchy per controller), hybrid (v1 with an empty v2 beside it) and v2, and
-over both drivers: `cgroupfs`, where the OCI runtime makes the directories, and `systemd`, where it asks
-systemd for a scope. Facts about the files: the kernel's admin-guide, cgroup-v1 and cgroup-v2.
-"""
+Supports v1 (one hierarchy per controller), hybrid (v1 plus an empty v2) and v2, and both drivers: with `cgroupfs` the
+OCI runtime creates the directories, and with `systemd` it asks systemd for a scope. The files are documented in the
+kernel's admin-guide (cgroup-v1 and cgroup-v2)."""
 
 from __future__ import annotations
 
@@ -20,32 +19,32 @@ from typing import Literal
 
 Version = Literal["v1", "hybrid", "v2"]
 UNLIMITED = 1 << 62
-"""Memory limits at or above this mean: none (v1 writes the largest page-aligned signed number)."""
+"""A memory limit at or above this value means unlimited (v1 reports the largest page-aligned signed number)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CgroupLayout:
-    """The hierarchies of a machine. `v1` maps a controller (or `name=systemd`) to its mount point; `unified`
-    is the mount point of cgroup2, "" where there is none. The flags say which optional files exist."""
+    """A machine's cgroup hierarchies. `v1` maps a controller (or `name=systemd`) to its mount point. `unified` is the
+    mount point of cgroup2, or "" if there is none. The flags record which optional files exist."""
 
     version: Version = "v2"
     v1: Mapping[str, str] = field(default_factory=dict[str, str])
     unified: str = "/sys/fs/cgroup"
     swap: bool = True
-    """Swap can be limited."""
+    """Whether swap can be limited."""
     blkio_weight: bool = True
     realtime: bool = False
     namespaces: bool = True
 
     def directories(self, path: str) -> list[str]:
-        """The directories of the cgroup `path` (absolute inside its hierarchy), one per hierarchy."""
+        """Return the directories of the cgroup `path` (absolute inside its hierarchy), one per hierarchy."""
         roots = dict.fromkeys(self.v1.values())
         if self.unified:
             roots[self.unified] = None
         return [root + path for root in roots]
 
     def directory(self, path: str, controller: str) -> str:
-        """The directory of `path` that holds the controller's files."""
+        """Return the directory of `path` that holds the controller's files."""
         return self.v1.get(controller, self.unified) + path
 
     def has(self, controller: str) -> bool:
@@ -53,13 +52,13 @@ class CgroupLayout:
 
 
 def detect(mountinfo: str | None = None) -> CgroupLayout:
-    """The layout of this machine, from /proc/self/mountinfo and the files at the hierarchies' roots."""
+    """Detect this machine's layout from /proc/self/mountinfo and the files at the root of each hierarchy."""
     text = Path("/proc/self/mountinfo").read_text() if mountinfo is None else mountinfo
     v1, unified = parse_mountinfo(text)
     version: Version = "v2" if unified and not v1 else "hybrid" if unified else "v1"
     namespaces = Path("/proc/self/ns/cgroup").exists()
     if version == "v2":
-        # The root has no limit files: whether children get them follows from what the controllers offer.
+        # The root cgroup has no limit files, so look for them in its children.
         return CgroupLayout(
             version=version,
             unified=unified,
@@ -82,7 +81,7 @@ def detect(mountinfo: str | None = None) -> CgroupLayout:
 
 
 def parse_mountinfo(text: str) -> tuple[dict[str, str], str]:
-    """(controller -> mount point of its v1 hierarchy, mount point of cgroup2 or ""), first mounts winning."""
+    """Return the v1 mount points by controller, and the cgroup2 mount point or "". The first mount wins."""
     v1: dict[str, str] = {}
     unified = ""
     for line in text.splitlines():
@@ -107,7 +106,7 @@ def _exists_below(root: str, name: str) -> bool:
 
 
 def systemd_runs() -> bool:
-    """Whether systemd is this machine's init (sd_booted(3))."""
+    """Return whether systemd is this machine's init (sd_booted(3))."""
     return Path("/run/systemd/system").is_dir()
 
 
@@ -115,31 +114,32 @@ def systemd_runs() -> bool:
 
 
 def container_path(parent: str, task_id: str, *, systemd: bool) -> str:
-    """The cgroup of a task below `parent`, absolute inside each hierarchy."""
+    """Return a task's cgroup path below `parent`, absolute inside each hierarchy."""
     if not systemd:
         return f"/{parent.strip('/')}/{task_id}".replace("//", "/")
     return f"{_expand(slice_name(parent))}/pyswarm-{task_id}.scope"
 
 
 def runtime_path(parent: str, task_id: str, *, systemd: bool) -> str:
-    """The same as the OCI configuration's `cgroupsPath` wants it: runc's `slice:prefix:name` for systemd."""
+    """Return a task's cgroup as the OCI `cgroupsPath`, which for systemd is runc's `slice:prefix:name`."""
     if not systemd:
         return container_path(parent, task_id, systemd=False)
     return f"{slice_name(parent)}:pyswarm:{task_id}"
 
 
 SCOPE_PROPERTIES: Mapping[str, str] = {"org.systemd.property.Before": "['pyswarm-agent.service']"}
-"""Annotations by which runc has systemd end the agent, which stops the containers, before it ends their scopes."""
+"""Annotations that make systemd stop the agent before the containers' scopes, so that the agent can stop the containers
+itself."""
 
 
 def slice_name(parent: str) -> str:
-    """`/pyswarm` as `pyswarm.slice`; a name that is a slice already stays."""
+    """Convert `/pyswarm` to `pyswarm.slice`. A name that is already a slice is unchanged."""
     last = parent.strip("/").rpartition("/")[2] or "system"
     return last if last.endswith(".slice") else f"{last}.slice"
 
 
 def _expand(name: str) -> str:
-    """`a-b.slice` lies in `/a.slice/a-b.slice` (systemd.slice(5))."""
+    """Return a slice's path: `a-b.slice` is at `/a.slice/a-b.slice` (systemd.slice(5))."""
     stem, path, prefix = name.removesuffix(".slice"), "", ""
     for part in stem.split("-"):
         prefix = f"{prefix}-{part}" if prefix else part
@@ -152,23 +152,23 @@ def _expand(name: str) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Usage:
-    """What a cgroup's files say at one moment; bytes and nanoseconds."""
+    """A cgroup's resource usage at one moment, in bytes and nanoseconds."""
 
     cpu_nanos: int
     memory: int
-    """Without inactive page cache, as `docker stats` counts."""
+    """Excludes inactive page cache, as in `docker stats`."""
     memory_cache: int = 0
-    """Page cache, whether it can be dropped or not."""
+    """Page cache, whether or not it can be reclaimed."""
     memory_rss: int = 0
     memory_limit: int
-    """0 is none."""
+    """0 means unlimited."""
     pids: int
     block_read: int
     block_write: int
 
 
 def usage(layout: CgroupLayout, path: str) -> Usage | None:
-    """The use of the cgroup at `path`; None when it does not exist. Files that are missing count as 0."""
+    """Return the usage of the cgroup at `path`, or None if it does not exist. Missing files count as 0."""
     return _usage_v2(layout, path) if layout.version == "v2" else _usage_v1(layout, path)
 
 
@@ -230,13 +230,13 @@ def _usage_v2(layout: CgroupLayout, path: str) -> Usage | None:
 
 
 def oom_kills(layout: CgroupLayout, path: str) -> int:
-    """How many processes of the cgroup the kernel killed for want of memory; 0 when it is not there."""
+    """Return the number of OOM kills in the cgroup, or 0 if it does not exist."""
     name = "memory.events" if layout.version == "v2" else "memory.oom_control"
     return _keys(f"{layout.directory(path, 'memory')}/{name}").get("oom_kill", 0)
 
 
 def processes(layout: CgroupLayout, path: str) -> list[int]:
-    """Process ids in the cgroup and below it, sorted."""
+    """Return the sorted process ids in the cgroup and its descendants."""
     controller = "pids" if layout.has("pids") else "memory"
     found: set[int] = set()
     for directory in _below(layout.directory(path, controller)):
@@ -248,14 +248,14 @@ def processes(layout: CgroupLayout, path: str) -> list[int]:
 
 
 def thaw(layout: CgroupLayout, path: str) -> None:
-    """Let the processes of a cgroup go on that was frozen."""
+    """Resume the processes of a frozen cgroup."""
     name, word = ("cgroup.freeze", "0") if layout.version == "v2" else ("freezer.state", "THAWED")
     with suppress(OSError):
         Path(layout.directory(path, "freezer"), name).write_text(word)
 
 
 def kill(layout: CgroupLayout, path: str) -> None:
-    """SIGKILL to every process in the cgroup and below; they may still be there when this returns."""
+    """Send SIGKILL to every process in the cgroup and its descendants. Does not wait for them to exit."""
     if layout.version == "v2":
         with suppress(OSError):
             Path(f"{layout.unified}{path}/cgroup.kill").write_text("1")
@@ -266,7 +266,7 @@ def kill(layout: CgroupLayout, path: str) -> None:
 
 
 def remove(layout: CgroupLayout, path: str) -> bool:
-    """Remove the cgroup and what is below it from every hierarchy. False when one is still in use."""
+    """Remove the cgroup and its descendants from every hierarchy. Returns False if one is still in use."""
     gone = True
     for directory in layout.directories(path):
         gone = _remove_tree(directory) and gone
@@ -274,19 +274,19 @@ def remove(layout: CgroupLayout, path: str) -> bool:
 
 
 def stop_slice(layout: CgroupLayout, name: str) -> bool:
-    """Let systemd forget a slice, and its cgroups with it. False when a process is still in it. (Scopes that are
-    empty may be there still: systemd takes them away when it comes to it.)"""
+    """Stop a systemd slice, which removes its cgroups. Returns False if a process is still in it. Empty scopes are
+    ignored, because systemd removes them with a delay."""
     path = _expand(name)
     members = (Path(top).glob("**/cgroup.procs") for top in layout.directories(path))
     if any(processes.read_text() for processes in chain.from_iterable(members)):
         return False
     stopped = subprocess.run(["systemctl", "stop", name], capture_output=True, check=False)
-    # Of version 1 systemd keeps some hierarchies only; the OCI runtime has made the slice in the others.
+    # With cgroup v1, systemd manages only some hierarchies; the OCI runtime created the slice in the others.
     return remove(layout, path) and stopped.returncode == 0
 
 
 def _remove_tree(directory: str) -> bool:
-    """rmdir, depth first only where needed: most cgroups have no children."""
+    """Remove a cgroup directory. Its children are visited only if rmdir fails, because most cgroups have none."""
     try:
         os.rmdir(directory)  # noqa: PTH106 (a hot path)
         return True
@@ -311,7 +311,7 @@ def _remove_tree(directory: str) -> bool:
 
 
 def _below(directory: str) -> Iterator[str]:
-    """The directory and all below it, parents first."""
+    """Yield the directory and all its descendants, parents first."""
     yield directory
     try:
         with os.scandir(directory) as entries:
@@ -323,7 +323,7 @@ def _below(directory: str) -> Iterator[str]:
 
 
 def _read(name: str) -> str:
-    """Empty for a file that cannot be read."""
+    """Return a file's text, or "" if it cannot be read."""
     try:
         descriptor = os.open(name, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
@@ -342,7 +342,7 @@ def _number(name: str) -> int | None:
 
 
 def _keys(name: str) -> dict[str, int]:
-    """Files of `name number` lines."""
+    """Parse a file of `name number` lines."""
     result: dict[str, int] = {}
     for line in _read(name).splitlines():
         key, _, value = line.partition(" ")

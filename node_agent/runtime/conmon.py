@@ -1,9 +1,8 @@
-"""Starting conmon, the monitor that holds a container's streams and exit code, and hearing its answer.
+"""Starts conmon, the monitor that holds a container's streams and exit code, and reads its response.
 
-conmon makes the container through the OCI runtime, says over the sync pipe which process it is (or why there
-is none), and lives beside the container from then on, in a session of its own with pid 1 as its parent: the
-agent may come and go. See conmon(8), and the pipe's protocol in its source (parent_pipe_fd.c).
-"""
+conmon creates the container through the OCI runtime and reports its pid (or the error) on the sync pipe. It then runs
+next to the container in its own session, with pid 1 as its parent, so the agent can restart without affecting it. See
+conmon(8), and parent_pipe_fd.c in its source for the pipe's protocol."""
 
 from __future__ import annotations
 
@@ -27,7 +26,7 @@ CREATE_TIMEOUT = 120.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Start:
-    """One start of conmon: where everything is."""
+    """The programs, paths and options for one start of conmon."""
 
     program: str
     runtime: str
@@ -36,13 +35,13 @@ class Start:
     name: str
     bundle: Path
     log: Path | None
-    """None keeps no log."""
+    """None disables logging."""
     exits: Path
     sockets: Path
     terminal: bool
     stdin: bool
     keeps_stdin: bool
-    """Whether the process's input stays open when a client leaves."""
+    """Whether the process's input stays open when a client disconnects."""
     systemd: bool
 
     @property
@@ -79,11 +78,10 @@ class Start:
 
 
 async def start(request: Start, environment: dict[str, str]) -> int:
-    """Start conmon and wait until the container exists; returns its init's pid.
+    """Start conmon, wait until the container exists, and return the pid of its init process.
 
-    Raises Invalid with the runtime's own words when it refuses the container, Fatal when conmon itself does
-    not run, Unavailable when no answer comes in time. A caller that is cancelled leaves conmon at work.
-    """
+    Raises Invalid with the runtime's message if it rejects the container, Fatal if conmon itself fails to run, and
+    Unavailable on a timeout. Cancelling the caller leaves conmon running."""
     reader, writer = os.pipe()
     try:
         try:
@@ -93,7 +91,7 @@ async def start(request: Start, environment: dict[str, str]) -> int:
         try:
             answer = await _answer(reader, request)
         finally:
-            # conmon's first process ends as soon as it has forked; by now it is gone.
+            # conmon's first process exits right after it forks, so it should be gone by now.
             if process.poll() is None:
                 await _reap(process)
     finally:
@@ -102,7 +100,7 @@ async def start(request: Start, environment: dict[str, str]) -> int:
 
 
 def _spawn(request: Start, environment: dict[str, str], writer: int) -> subprocess.Popen[bytes]:
-    """The bundle is conmon's working directory: there it leaves the file `oom`."""
+    """Start conmon with the bundle as its working directory, where it writes the `oom` file."""
     errors = os.open(request.errors, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
     try:
         return subprocess.Popen(
@@ -121,7 +119,7 @@ def _spawn(request: Start, environment: dict[str, str], writer: int) -> subproce
 
 
 async def _answer(reader: int, request: Start) -> bytes:
-    """The first line that conmon sends, b"" when it ended without one."""
+    """Return the first line that conmon sends, or b"" if it exits without one."""
     os.set_blocking(reader, False)
     data = b""
     deadline = IdleDeadline(CREATE_TIMEOUT, lambda: any_busy([read_pid(read_text(request.monitor_pidfile))]))
@@ -153,7 +151,7 @@ def _pid(answer: bytes, request: Start) -> int:
     try:
         message = json.loads(answer) if answer else {}
     except ValueError:
-        raise Fatal(f"conmon answered what is no JSON: {answer[:200]!r}") from None
+        raise Fatal(f"conmon's response is not JSON: {answer[:200]!r}") from None
     pid = int(message.get("data", message.get("pid", -1)))
     if pid > 0:
         return pid
@@ -163,15 +161,15 @@ def _pid(answer: bytes, request: Start) -> int:
     with suppress(OSError):
         words = request.errors.read_text(errors="replace").strip()
     if answer:
-        raise Invalid(runtime_words(words) or f"{request.runtime} failed without a word")
-    raise Fatal(f"conmon ended at once: {words or 'without a word'}")
+        raise Invalid(runtime_words(words) or f"{request.runtime} failed without an error message")
+    raise Fatal(f"conmon exited immediately: {words or 'no error message'}")
 
 
 _MESSAGE = re.compile(r'msg="((?:[^"\\]|\\.)*)"')
 
 
 def runtime_words(text: str) -> str:
-    """The essence of an OCI runtime's complaint, without its log decoration and repeated prefixes."""
+    """Extract the message from an OCI runtime's error output, without log fields and repeated prefixes."""
     found: Sequence[str] = _MESSAGE.findall(text)
     words = found[-1].replace('\\"', '"').replace("\\\\", "\\") if found else text.strip()
     for prefix in (

@@ -1,9 +1,7 @@
-"""Whether clients are in the middle of something with a container, and what went over its interfaces: from the tables
-in /proc/PID/net (proc(5)).
+"""Reads a container's open client connections and traffic counters from /proc/PID/net (proc(5)).
 
-Pure but for `clients` and `traffic`, which read them. Addresses there are hexadecimal numbers in the machine's byte
-order.
-"""
+Only `clients` and `traffic` read files; the other functions are pure. Addresses in the tables are hexadecimal numbers
+in host byte order."""
 
 from __future__ import annotations
 
@@ -12,12 +10,12 @@ from pathlib import Path
 
 _LISTEN = "0A"
 _OVER = ("05", "06", "07")
-"""FIN_WAIT2, TIME_WAIT, CLOSE: the other side has all that was sent to it."""
+"""FIN_WAIT2, TIME_WAIT and CLOSE: the peer has received everything that was sent to it."""
 _TABLES = ("tcp", "tcp6", "udp", "udp6")
 
 
 def clients(pid: int) -> bool:
-    """Whether somebody may wait for an answer from the network namespace of this process."""
+    """Return whether a client may be waiting for a response from this process's network namespace."""
     tcp = [row for table in _TABLES[:2] for row in _rows(pid, table)]
     return connected(tcp) or bound(row for table in _TABLES[2:] for row in _rows(pid, table))
 
@@ -25,19 +23,19 @@ def clients(pid: int) -> bool:
 def _rows(pid: int, table: str) -> Sequence[str]:
     try:
         return Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:]
-    except OSError:  # the process has just ended
+    except OSError:  # the process has just exited
         return ()
 
 
 def connected(rows: Iterable[str]) -> bool:
-    """Whether there is a TCP connection, still with something to say, to a port that is listened on."""
+    """Return whether a listening port has a TCP connection that may still send data."""
     sockets = [(local, state) for _, local, _, state, *_ in map(str.split, rows) if not _internal(local)]
     served = {_port(local) for local, state in sockets if state == _LISTEN}
     return any(_port(local) in served for local, state in sockets if state not in (_LISTEN, *_OVER))
 
 
 def bound(rows: Iterable[str]) -> bool:
-    """Whether UDP is served: who waits for an answer there, nobody can tell."""
+    """Return whether a UDP port is being served. With UDP there is no way to know if a client is waiting."""
     return any(
         not _internal(local) and not int(_port(other), 16) for _, local, other, *_ in map(str.split, rows)
     )
@@ -48,7 +46,7 @@ def _port(address: str) -> str:
 
 
 def _internal(address: str) -> bool:
-    """Whether the address is a loopback one: the resolver's at 127.0.0.11, or of the container with itself."""
+    """Return whether the address is a loopback address, such as the resolver's 127.0.0.11."""
     host = address.rpartition(":")[0]
     if len(host) == 8:
         return host.endswith("7F")
@@ -58,8 +56,8 @@ def _internal(address: str) -> bool:
 
 
 def traffic(pid: int) -> tuple[int, int]:
-    """Bytes received and sent over the interfaces of a process's network namespace, but loopback's; none for the
-    machine's own."""
+    """Return the bytes received and sent on the interfaces of a process's network namespace, except loopback. Both are
+    0 for the host's namespace."""
     received = sent = 0
     try:
         if Path(f"/proc/{pid}/ns/net").stat().st_ino == Path("/proc/self/ns/net").stat().st_ino:

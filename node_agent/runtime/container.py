@@ -1,4 +1,5 @@
-"""One container as its files and pidfds tell it: found again by any agent, and watched until it ends."""
+"""Tracks one container through its files and pidfds, so that a restarted agent can find it again and wait for its
+exit."""
 
 from __future__ import annotations
 
@@ -24,25 +25,25 @@ from pyswarm.errors import NotFound, Unavailable
 log = logging.getLogger(__name__)
 
 UNKNOWN_EXIT = 137
-"""The exit code of a container whose monitor was killed, so that nobody saw its own."""
+"""The exit code reported when the container's monitor was killed and the real code is unknown."""
 KILL_TIMEOUT = 10.0
-"""Seconds a killed container may take to be gone (its processes may wait for a disk)."""
+"""Seconds that a killed container may take to exit (its processes may be blocked on a disk)."""
 _LACK_PAUSE = 1.0
-"""Seconds until something is tried again for which the machine had no descriptor."""
+"""Seconds before retrying after the machine ran out of file descriptors."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """What `container.json` in a bundle tells a successor."""
+    """The contents of a bundle's `container.json`, which a restarted agent reads."""
 
     runtime: str
     """Path of the OCI runtime."""
     cgroup: str
     systemd: bool
     stdin_once: bool = True
-    """Whether conmon ends its input as soon as any client leaves."""
+    """Whether conmon closes the container's input as soon as any client disconnects."""
     hooked: bool = False
-    """Whether the runtime itself has to start and delete it, since that runs its hooks."""
+    """Whether the container has hooks, so that the runtime itself must start and delete it."""
 
     @property
     def known_to_runc(self) -> bool:
@@ -53,7 +54,8 @@ class Record:
 
     @classmethod
     def load(cls, bundle: Path) -> Record | None:
-        """None where an agent was killed before it had written one. A later agent may have told more."""
+        """Load the record, or return None if an agent was killed before writing it. Unknown fields from a newer agent
+        are ignored."""
         try:
             told: Json = json.loads(read_text(bundle / "container.json"))
         except ValueError:
@@ -62,7 +64,7 @@ class Record:
 
 
 class Container:
-    """What is known of one container; the files in its bundle say the same."""
+    """The in-memory state of one container, mirrored by the files in its bundle."""
 
     def __init__(
         self, task_id: str, bundle: Path, record: Record, exit_file: Path, layout: CgroupLayout, clock: Clock
@@ -75,30 +77,30 @@ class Container:
         self._clock = clock
         self.ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
         self.pid = 0
-        """0 while it does not exist."""
+        """0 until the container exists."""
         self.init: int | None = None
-        """pidfd of its first process; None when that has ended."""
+        """pidfd of its first process, or None after that has exited."""
         self._monitor: int | None = None
-        """pidfd of conmon; None when that has ended."""
+        """pidfd of conmon, or None after it has exited."""
         self.attached = asyncio.Event()
-        """Set when a client has joined its streams."""
+        """Set when a client has attached to its streams."""
 
     @cached_property
     def process(self) -> Json:
-        """`process` of its configuration."""
+        """The `process` section of its OCI configuration."""
         return json.loads((self.bundle / "config.json").read_bytes())["process"]
 
     def processes(self) -> list[int]:
-        """Ids of its processes on this machine."""
+        """Return the host pids of its processes."""
         return cgroups.processes(self.layout, self.record.cgroup)
 
     def watch(self) -> None:
-        """Read its files, anew if it was watched before, and hear of its end from now on."""
+        """Read (or reread) the container's files and start watching for its exit."""
         self.close()
         monitor = read_pid(read_text(self.bundle / "conmon.pid"))
         self._monitor = _open_monitor(monitor, self.task_id)
         self._read_pids()
-        self._look()
+        self._check_exit_file()
         if self.ended.done():
             _forget_descriptor(self._monitor)
             self._monitor = None
@@ -109,8 +111,8 @@ class Container:
         self._end_orphaned_execs()
 
     def _read_pids(self) -> None:
-        """The init process: from the file written after creation, or (if the agent was killed before) from
-        the runtime's pid file, which names it surely as long as its parent conmon lives."""
+        """Find the init process from the file written after creation. If the agent was killed before writing it, use
+        the runtime's pid file, which is reliable as long as conmon, the parent, is running."""
         pid, _, started = read_text(self.bundle / "init").partition(" ")
         if started.isdecimal():
             self.pid = int(pid)
@@ -123,7 +125,7 @@ class Container:
             write(self.bundle / "init", f"{number} {start_time(number)}")
 
     def _end_orphaned_execs(self) -> None:
-        """Kill what an agent that was killed has left running in the container: nobody hears it any more."""
+        """Kill the exec processes that a killed agent left in the container, since their clients are gone."""
         for document in sorted(self.bundle.glob("exec-*")):
             leader = read_pid(read_text(document)) if document.suffix == ".pid" else 0
             if leader:
@@ -131,7 +133,7 @@ class Container:
             document.unlink(missing_ok=True)
 
     async def settle(self) -> None:
-        """Wait for a conmon that a former agent has started and that is still making the container."""
+        """Wait for a conmon that a previous agent started and that is still creating the container."""
         deadline = self._clock.monotonic() + conmon.CREATE_TIMEOUT
         while not self.pid and self._monitor is not None and self._clock.monotonic() < deadline:
             if not alive(self._monitor):
@@ -141,7 +143,7 @@ class Container:
                 await asyncio.sleep(0.005)
 
     def close(self) -> None:
-        """Give back the descriptors; its processes live on."""
+        """Close the descriptors. The container keeps running."""
         _forget_descriptor(self._monitor)
         _forget_descriptor(self.init)
         self._monitor = self.init = None
@@ -149,25 +151,25 @@ class Container:
     # ------------------------------------------------------------------------------------ its end
 
     def send_signal(self, number: int) -> None:
-        """To its first process. Raises NotFound when that has ended."""
+        """Send a signal to its first process. Raises NotFound if that has exited."""
         if self.init is not None and not self.ended.done():
             with suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self.init, number)
                 if number == signal.SIGKILL:
-                    cgroups.thaw(self.layout, self.record.cgroup)  # what is frozen does not die
+                    cgroups.thaw(self.layout, self.record.cgroup)  # a frozen process does not die
                 return
         raise NotFound(f"the container of task {self.task_id} is not running")
 
     async def finish(self) -> None:
-        """Kill what lives of the container and wait for its end and its monitor's."""
+        """Kill the container if it is running, and wait for it and its monitor to exit."""
         if not self.ended.done() and self.init is not None:
             with suppress(NotFound):
                 self.send_signal(signal.SIGKILL)
             await asyncio.wait((self.ended,), timeout=KILL_TIMEOUT)
             if not self.ended.done():
                 raise Unavailable(
-                    f"the container of task {self.task_id} does not end {KILL_TIMEOUT:.0f} seconds after "
-                    "SIGKILL: a process in it waits for a disk or a network file system"
+                    f"the container of task {self.task_id} has not exited {KILL_TIMEOUT:.0f} seconds after "
+                    "SIGKILL: a process in it is blocked on a disk or a network file system"
                 )
         monitor = self._monitor
         if monitor is None:
@@ -179,15 +181,15 @@ class Container:
             await ends(monitor, 2.0)
 
     def _on_monitor_end(self) -> None:
-        """conmon ended: it has written the exit file just before, if nobody killed it."""
+        """Handle conmon's exit. Unless it was killed, it has just written the exit file."""
         loop = asyncio.get_running_loop()
         try:
-            self._look()
+            self._check_exit_file()
         except OSError as error:
-            log.warning("task %s has ended, and how cannot be read yet: %s", self.task_id, error)
+            log.warning("task %s has exited, but its exit code cannot be read yet: %s", self.task_id, error)
             if self._monitor is not None:
                 loop.remove_reader(self._monitor)
-            loop.call_later(_LACK_PAUSE, self._look_again)
+            loop.call_later(_LACK_PAUSE, self._retry_exit_check)
             return
         _forget_descriptor(self._monitor)
         self._monitor = None
@@ -196,22 +198,24 @@ class Container:
         if self.init is None or not alive(self.init):
             self._lost()
             return
-        log.warning("task %s: its monitor was killed: the container runs on, without logs", self.task_id)
+        log.warning(
+            "task %s: its monitor (conmon) was killed: the container keeps running without logs", self.task_id
+        )
         loop.add_reader(self.init, self._lost)
 
-    def _look_again(self) -> None:
+    def _retry_exit_check(self) -> None:
         if not self.ended.done():
             self._on_monitor_end()
 
-    def _look(self) -> None:
-        """Take note of the exit file, if there is one."""
+    def _check_exit_file(self) -> None:
+        """Record the exit if the exit file exists."""
         text = "" if self.ended.done() else read_text(self._exit_file)
         if text.strip().lstrip("-").isdecimal():
             code = int(text) & 0xFF if int(text) >= 0 else UNKNOWN_EXIT
             self._end(code, self._exit_file.stat().st_mtime)
 
     def _lost(self) -> None:
-        """Nobody can know the exit code any more."""
+        """Record an exit whose real exit code is unknown."""
         if not self.ended.done():
             self._end(UNKNOWN_EXIT, self._clock.now())
 
@@ -232,14 +236,14 @@ class Container:
 
 
 def write(path: Path, text: str) -> None:
-    """A file of a bundle, which is root's alone."""
+    """Write a bundle file that only root can read."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
     with os.fdopen(descriptor, "wb", buffering=0) as file:
         file.write(text.encode())
 
 
 def _open_monitor(pid: int, task_id: str) -> int | None:
-    """A pidfd of conmon, if this pid is still the conmon of this task."""
+    """Return a pidfd for `pid` if it is still this task's conmon."""
     if not pid:
         return None
     try:

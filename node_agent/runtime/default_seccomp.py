@@ -1,9 +1,8 @@
-"""What a container may ask of the kernel by default: Docker's profile of 2026, as a table.
+"""The default seccomp profile: Docker's profile of 2026, as a table.
 
-A system call that is not here is refused with EPERM. io_uring and the kernel's keyrings are nobody's; of socket(2)'s
-address families those are left out that have served attacks on the kernel (AF_ALG, say) or lead past all networks
-(AF_VSOCK). Reference: github.com/moby/profiles, seccomp/default.json.
-"""
+A system call that is not listed fails with EPERM. io_uring and kernel keyrings are never allowed. socket(2) is denied
+for address families that have been used in kernel exploits (such as AF_ALG) or that bypass network isolation
+(AF_VSOCK). Reference: github.com/moby/profiles, seccomp/default.json."""
 
 from __future__ import annotations
 
@@ -87,13 +86,13 @@ SUB_ARCHITECTURES: Mapping[str, tuple[str, ...]] = {
     "PPC64LE": (),
 }
 NAMESPACES = 0x7E020000
-"""The CLONE_NEW* flags; in the first argument of clone(2), but for s390, where it is the second."""
+"""The CLONE_NEW* flags. They are the first argument of clone(2), except on s390, where they are the second."""
 _S390 = ["s390", "s390x"]
 
 
 def profile(*, x32: bool = True) -> Json:
-    """The whole, in the form that Docker has for profiles (see `seccomp.convert`). Without `x32` a call of that ABI
-    ends who makes it, and the profile is compiled in two thirds of the time."""
+    """Return the profile in Docker's format (see `seccomp.convert`). Without `x32`, a system call of that ABI kills the
+    caller, and the profile compiles in two thirds of the time."""
     return {
         "defaultAction": "SCMP_ACT_ERRNO",
         "defaultErrnoRet": 1,
@@ -123,13 +122,13 @@ def _rules() -> Iterator[Json]:
     flags = {**_argument("MASKED_EQ", NAMESPACES), "valueTwo": 0}
     yield _allow("clone", args=[flags], excludes={**unprivileged, "arches": _S390})
     yield _allow("clone", args=[{**flags, "index": 1}], includes={"arches": _S390}, excludes=unprivileged)
-    # "There is no such call": then C libraries use clone, whose flags can be seen.
+    # ENOSYS makes C libraries fall back to clone, whose flags seccomp can inspect.
     yield {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": 38, "excludes": unprivileged}
 
 
 def _patterns(numbers: frozenset[int]) -> Iterator[tuple[int, int]]:
-    """Few pairs of a mask and a value that match exactly these C ints below 64. The runtime compiles the profile for
-    each start, exec and health check, and with a rule for every family libseccomp takes half as long again."""
+    """Yield a few (mask, value) pairs that match exactly these C ints below 64. The runtime compiles the profile for
+    every start, exec and health check, and one rule per family would make libseccomp 50% slower."""
     matched: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
     for free, number in product(range(64), repeat=2):
         matched[0xFFFFFFFF & ~free, number & ~free].add(number)

@@ -1,4 +1,4 @@
-"""What `runc exec` is to run: the container's own process, with what the request changes."""
+"""Builds the process for `runc exec`: the container's own process with the request's overrides."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ Json = dict[str, Any]
 
 
 def build(own: Json, request: ExecRequest, pid: int, held: Collection[str]) -> Json:
-    """The OCI `process`. `own` is the container's, `pid` that of its first process, in whose root users are looked up;
-    `held` are the agent's own capabilities, all of which a privileged command gets."""
+    """Return the OCI `process` for an exec. `own` is the container's `process`. Users are looked up in the root of
+    `pid`, its first process. A privileged command gets all of `held`, the agent's capabilities."""
     process = {key: value for key, value in own.items() if key != "consoleSize"}
     process["args"] = list(request.argv)
     process["terminal"] = request.tty
     process["env"] = _environment(own["env"], request)
     if request.working_dir:
         if not request.working_dir.startswith("/"):
-            raise Invalid(f"working_dir: {request.working_dir!r} has to begin with /")
+            raise Invalid(f"working_dir: {request.working_dir!r} must begin with /")
         process["cwd"] = request.working_dir
     if request.user:
         process["user"] = _user(pid, request.user)
@@ -43,7 +43,7 @@ def _user(pid: int, text: str) -> Json:
 
 
 def _environment(own: Sequence[str], request: ExecRequest) -> list[str]:
-    """The container's environment under the request's."""
+    """Return the container's environment, overridden by the request's."""
     values = {entry.partition("=")[0]: entry for entry in own}
     if request.tty:
         values.setdefault("TERM", "TERM=xterm")

@@ -1,9 +1,8 @@
-"""Commands run in a container that runs already: `runc exec`, its streams, its end.
+"""Runs commands in a running container with `runc exec`, and handles their streams and exit.
 
-The runtime is started with pipes or with a terminal of ours, and relays between them and the process inside.
-Nothing here polls: streams and the runtime's end come through the loop. The container's own process group
-answers to nobody here, so ending an exec means: every process of the session that the runtime made for it.
-"""
+The runtime is started with pipes or a terminal, and relays between them and the process in the container. Output and
+the runtime's exit arrive through the event loop, without polling. The agent does not control the command's process
+group, so it stops an exec by killing every process in the session that the runtime created."""
 
 from __future__ import annotations
 
@@ -30,18 +29,18 @@ from pyswarm.status.container_state import not_started
 
 _CHUNK = 1 << 16
 _MOST_QUEUED = 32
-"""Chunks that wait for the reader of an exec's output before its streams are left unread."""
+"""Output chunks that may be queued for the reader before the exec's streams are paused."""
 
-_START_LOOK = 0.01
-"""Seconds between looks at whether a detached command has started."""
+_START_POLL_INTERVAL = 0.01
+"""Seconds between checks of whether a detached command has started."""
 
 Processes = Callable[[], Sequence[int]]
-"""The process ids in the container's cgroup."""
+"""Returns the process ids in the container's cgroup."""
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """A ready command line of the OCI runtime."""
+    """A prepared command line for the OCI runtime."""
 
     argv: Sequence[str]
     environment: dict[str, str]
@@ -50,7 +49,7 @@ class Command:
 
 
 class Exec:
-    """One command under way. `events()` is its only consumer, and ends it when it is closed."""
+    """One running command. `events()` is its only consumer, and closing that generator kills the command."""
 
     def __init__(
         self, command: Command, *, terminal: bool, stdin: bool, rows: int = 0, cols: int = 0
@@ -97,7 +96,7 @@ class Exec:
     def _spawn_terminal(self, rows: int, cols: int) -> subprocess.Popen[bytes]:
         outer, inner = os.openpty()
         try:
-            # The terminal inside the container does the line editing and the echo; this one only carries.
+            # The terminal inside the container does line editing and echo; this one only passes bytes through.
             tty.setraw(inner)
             _resize(outer, rows or 24, cols or 80)
             self._input = os.dup(outer)
@@ -129,7 +128,7 @@ class Exec:
             data = os.read(descriptor, _CHUNK)
         except BlockingIOError:
             return
-        except OSError:  # EIO: nobody has the terminal open any more
+        except OSError:  # EIO: the other side of the terminal is closed
             data = b""
         if data:
             self._keep(name, data)
@@ -166,7 +165,7 @@ class Exec:
         self._process.poll()
         self._ended = True
         if self._terminal:
-            # The outer terminal's slave side died with the runtime; what it carried can still be read.
+            # The outer terminal's slave side closed with the runtime, but buffered output can still be read.
             for descriptor, name in list(self._open.items()):
                 self._drain(descriptor, name)
         self._news.set()
@@ -184,8 +183,8 @@ class Exec:
     # ------------------------------------------------------------------------------------ the consumer's side
 
     async def events(self, source: AsyncIterator[ExecInput]) -> AsyncGenerator[ExecEvent, None]:
-        """Output as it comes, then the exit code. Closing it or cancelling its reader kills the command, unless
-        it was detached: then the caller lets it `finish`."""
+        """Yield output as it arrives, then the exit code. Closing the generator or cancelling its reader kills the
+        command, unless it was detached; then the caller must run `finish`."""
         try:
             async with run_concurrently(self._feed(source)):
                 while not self._detached:
@@ -198,13 +197,13 @@ class Exec:
                         break
                     await self._next()
             while self.goes_on and not self._command.pidfile.exists():
-                await first_result(self._next(), asyncio.sleep(_START_LOOK))
+                await first_result(self._next(), asyncio.sleep(_START_POLL_INTERVAL))
             if self._followed:
                 if not self.goes_on:
                     await self._end()
                     if self._not_started():
                         raise Invalid(self._head.decode(errors="replace").strip())
-                yield "stdout", b""  # it has begun
+                yield "stdout", b""  # signals that the command has started
                 await self._end()
             yield "exit", str(self.code()).encode()
         finally:
@@ -214,11 +213,11 @@ class Exec:
 
     @property
     def goes_on(self) -> bool:
-        """Whether the command was detached and still runs."""
+        """Whether the command was detached and is still running."""
         return self._detached and not self._ended
 
     async def finish(self) -> None:
-        """Let a detached command run to its end; nobody reads what it says."""
+        """Let a detached command run until it exits, discarding its output."""
         try:
             await self._end()
         finally:
@@ -231,8 +230,8 @@ class Exec:
             await self._next()
 
     async def output(self, most: int, timeout: float) -> tuple[int, bytes]:
-        """Collect the first `most` bytes of all output until the end; after `timeout` seconds the command
-        is killed, and the answer 124 and that it took too long, in docker's words, before what there was."""
+        """Return the exit code and the first `most` bytes of output. After `timeout` seconds, kill the command and
+        return 124 with Docker's timeout message followed by the output so far."""
         kept = bytearray()
         try:
             async with asyncio.timeout(timeout):
@@ -276,7 +275,7 @@ class Exec:
                 view = view[os.write(self._input, view[:_CHUNK]) :]
             except BlockingIOError:
                 await writable(self._input)
-            except OSError:  # nobody reads it any more: the rest is lost, as in any pipe
+            except OSError:  # the reader is gone: the remaining input is dropped, as with any pipe
                 self._close_input()
                 return
 
@@ -289,27 +288,28 @@ class Exec:
         rows, _, cols = data.decode(errors="replace").partition("x")
         if self._terminal and rows.isdecimal() and cols.isdecimal() and self._input >= 0 and not self._ended:
             _resize(self._input, int(rows), int(cols))
-            # The terminal is not the runtime's controlling one, so the kernel does not tell it.
+            # This is not the runtime's controlling terminal, so the kernel does not signal it.
             self._process.send_signal(signal.SIGWINCH)
 
     def code(self) -> int:
-        """The exit code, 128 + signal; 126 or 127 when the command could not be started."""
+        """Return the exit code: 128 + signal if killed, or 126 or 127 if the command could not be started."""
         status = self._process.returncode or 0
         if status < 0:
             return 128 - status
         return not_started(self._head.decode(errors="replace")) if self._not_started() else status
 
     def _not_started(self) -> bool:
-        """By the runtime's own code of failure: the pid file alone may be gone with a container that was killed."""
+        """Return whether the command failed to start. The runtime's exit code is checked too, because the pid file also
+        disappears when the container is killed."""
         return self._process.returncode in (1, 255) and not self._command.pidfile.exists()
 
     # ------------------------------------------------------------------------------------ ending
 
     def kill(self) -> None:
-        """End what still runs of the command, inside and outside."""
+        """Kill the command's processes in the container, and the runtime."""
         if self._process.returncode is not None:
             return
-        # Else it might start the command between the look at its children and its own end.
+        # Otherwise the runtime could start the command after its children are listed and before it is killed.
         self._process.send_signal(signal.SIGSTOP)
         for leader in self._leaders():
             kill_session(leader, self._command.processes, self._process.pid)
@@ -318,14 +318,14 @@ class Exec:
         self._ended = True
 
     def _leaders(self) -> list[int]:
-        """The process that the runtime started, by its pid file or, this early, as its child."""
+        """Return the process that the runtime started, from its pid file or, before that exists, as its child."""
         found = children(self._process.pid)
         with suppress(OSError, ValueError):
             found.append(int(self._command.pidfile.read_text()))
         return sorted(set(found))
 
     def close(self) -> None:
-        """Give back descriptors and the pid file."""
+        """Close the descriptors and remove the pid file."""
         for descriptor in list(self._open):
             self._close_output(descriptor)
         self._close_input()
@@ -342,7 +342,7 @@ def _resize(descriptor: int, rows: int, cols: int) -> None:
 
 
 def children(pid: int) -> list[int]:
-    """The direct children of a process, by all its threads (needs the kernel's PROC_CHILDREN; else none)."""
+    """Return the direct children of all threads of a process. Empty if the kernel lacks PROC_CHILDREN."""
     found: list[int] = []
     with suppress(OSError):
         for thread in Path(f"/proc/{pid}/task").iterdir():
@@ -352,9 +352,9 @@ def children(pid: int) -> list[int]:
 
 
 def kill_session(leader: int, processes: Processes, runtime: int = 0) -> None:
-    """SIGKILL to a command's first process and to those of its session in the container, until a look finds
-    no new one. Children that were left by their parents keep their session. `runtime` is the pid of the
-    runtime's own process, which leads the session where the runtime (crun) makes none inside."""
+    """Send SIGKILL to a command's first process and the rest of its session in the container, repeating until no new
+    process appears. Orphaned children keep their session, so they are found too. `runtime` is the runtime's pid, which
+    is the session leader if the runtime (crun) creates no new session."""
     sessions = {leader, _session(leader), runtime} - {0}
     seen: set[int] = set()
     while True:

@@ -1,5 +1,5 @@
-"""What of this machine, and of the agent's own rights, decides a container's configuration: read here, once,
-so that `oci_spec` stays pure."""
+"""Reads the host features and agent privileges that affect a container's configuration, so that `oci_spec` stays
+pure."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from pyswarm.errors import MissingProgram
 from pyswarm.validation import capabilities
 
 INIT_PROGRAMS = ("/usr/bin/catatonit", "/usr/libexec/podman/catatonit", "/usr/bin/tini-static")
-"""Static programs that serve as a container's first process, as docker-init does."""
+"""Static binaries that can run as a container's first process, like docker-init."""
 
 _SKIPPED_DEVICES = frozenset(("pts", "shm", "fd", "mqueue", ".lxc", ".lxd-mounts", ".udev"))
 
 
 def read() -> Host:
-    """The facts about this machine as they are now."""
+    """Read the current facts about this machine."""
     held, facts = _held_capabilities(), apparmor.read()
     return Host(
         capabilities=held,
@@ -43,8 +43,8 @@ def read() -> Host:
 
 @cache
 def recursive_read_only(runtime: str) -> bool:
-    """Whether this OCI runtime (its path) knows the mount option `rro`, and the kernel mount_setattr(2), which it
-    needs. Asks the runtime once."""
+    """Return whether the OCI runtime at this path supports the mount option `rro`, and the kernel has the
+    mount_setattr(2) that it needs. The result is cached."""
     if seccomp_machine().kernel < (5, 12):
         return False
     asked = subprocess.run([runtime, "features"], capture_output=True, check=False)
@@ -55,7 +55,7 @@ def recursive_read_only(runtime: str) -> bool:
 
 
 def seccomp_machine() -> seccomp.Machine:
-    """The architecture and kernel version that seccomp profiles have conditions on."""
+    """Return the architecture and kernel version, which seccomp profiles can have conditions on."""
     name = os.uname()
     numbers = name.release.split("-")[0].split(".")
     return seccomp.Machine(
@@ -64,14 +64,15 @@ def seccomp_machine() -> seccomp.Machine:
 
 
 def _runs_x32() -> bool:
-    """Tried with that ABI's getpid(2); but not under a filter, which may end the agent for it."""
+    """Test for the x32 ABI by calling its getpid(2). Under a seccomp filter that could kill the agent, so support is
+    assumed."""
     if "Seccomp:\t0" not in Path("/proc/self/status").read_text():
         return True
     return ctypes.CDLL(None).syscall(ctypes.c_long(0x40000000 | 39)) > 0
 
 
 def program(name: str, package: str, why: str) -> str:
-    """The path of a program; MissingProgram, naming the package, when it is not installed."""
+    """Return the path of a program. Raises MissingProgram, naming the package, if it is not installed."""
     path = installed(name)
     if path is None:
         raise MissingProgram(name, package, why)
@@ -79,12 +80,12 @@ def program(name: str, package: str, why: str) -> str:
 
 
 def installed(name: str) -> str | None:
-    """The path of a program, looked for where root's programs are too; None when it is not installed."""
+    """Return the path of a program, also searching the system directories, or None if it is not installed."""
     return shutil.which(name, path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin:/usr/bin:/bin")
 
 
 def devices(paths: Sequence[str]) -> Mapping[str, Sequence[DeviceNode]]:
-    """The devices behind each path: itself, or all below it when it is a directory, or none."""
+    """Return the devices at each path: the device itself, all devices below a directory, or none."""
     return {path: _devices_at(path) for path in paths}
 
 
@@ -103,7 +104,7 @@ def _devices_at(path: str) -> list[DeviceNode]:
 
 
 def device(path: str, *, follow: bool = True) -> DeviceNode | None:
-    """The device node at a path; None when there is none."""
+    """Return the device node at a path, or None."""
     try:
         status = os.stat(path, follow_symlinks=follow)  # noqa: PTH116 (a device's numbers come from its status)
     except OSError:
@@ -139,7 +140,7 @@ def _hard_limits() -> dict[str, int]:
 
 
 _UNNAMED_LIMITS = {"RLIMIT_LOCKS": 10}
-"""Limits of Linux that Python's resource module has no name for."""
+"""Linux resource limits that Python's resource module has no name for."""
 
 
 def _oom_score_adj() -> int:

@@ -17,7 +17,8 @@ def oom_killed(cgroup: str, pid: int = 0) -> bool:
 
 
 def mentions_oom_kill(records: Iterable[bytes], cgroup: str, pid: int) -> bool:
-    """The line that names the cgroup is rate limited; the one that names the process is not."""
+    """Return whether a record reports the kill. The line that names the cgroup is rate limited, so the line that names
+    the process also counts."""
     pattern = rb"oom-kill:.*,task_memcg=%s[,/]|ut of memory.*: Killed process %d "
     search = re.compile(pattern % (re.escape(os.fsencode(cgroup)), pid)).search
     return any(map(search, records))

@@ -1,15 +1,13 @@
-"""Containers under conmon and an OCI runtime: the agent's `RuntimePort`.
+"""Runs containers with conmon and an OCI runtime. Implements the agent's `RuntimePort`.
 
-Everything that must survive the agent lies in files: in `Paths.task_run(id)/bundle` the configuration, the
-pids and where the cgroup is; in `run/exits` the exit codes; in `run/runc` the runtime's own state. An object
-of this class is only a cache of them: a new one over the same paths finds the same containers, running and
-ended. `run` is a tmpfs, so after a reboot nothing is known, as it should be.
+All state that must survive an agent restart is in files: the configuration, pids and cgroup path in
+`Paths.task_run(id)/bundle`, exit codes in `run/exits`, and the runtime's state in `run/runc`. A `Conmon` object only
+caches them, so a new one with the same paths finds the same running and exited containers. `run` is a tmpfs, so a
+reboot clears everything, as intended.
 
-Costs are kept near those of the runtime itself: one conmon and one `runc create` per container, nothing else
-is forked. Starting writes no more than the runtime's own start does (see `runc_shortcuts`); signals go through
-pidfds, by which ends are heard of too; removal takes away the cgroup and the state directly where
-that is safe, and leaves everything unusual to `runc delete --force`.
-"""
+To keep overhead low, only one conmon and one `runc create` are forked per container. Starting does directly what `runc
+start` would do (see `runc_shortcuts`). Pidfds are used to send signals and to detect exits. Removal deletes the cgroup
+and the state directly when that is safe, and otherwise uses `runc delete --force`."""
 
 from __future__ import annotations
 
@@ -59,14 +57,14 @@ log = logging.getLogger(__name__)
 
 MOST_PROBE_OUTPUT = 4096
 _ATTACH_TIMEOUT = 30.0
-"""Seconds that a client waits for a container to be made."""
+"""Seconds that a client waits for a container to be created."""
 
 
 class Conmon:
-    """Containers by task id. Owns `run/exits`, `run/runc`, `run/attach` and each task's `bundle`.
+    """Manages containers by task id. Owns `run/exits`, `run/runc`, `run/attach` and each task's `bundle`.
 
-    Make it anywhere, use it in one event loop, and `close` it there: the containers stay.
-    """
+    It can be created anywhere, but must be used and closed in one event loop. Closing it leaves the containers
+    running."""
 
     def __init__(
         self,
@@ -78,12 +76,12 @@ class Conmon:
         parallel: int = 0,
         clock: Clock | None = None,
     ) -> None:
-        """`runtimes` maps names that a spec may ask for to programs, beside those in PATH; `parallel` is how
-        many containers are made at once, 0 for twice the processors. MissingProgram when the runtime or conmon is not
-        installed."""
+        """`runtimes` maps additional runtime names to programs, besides those in PATH. `parallel` is how many
+        containers are created at once (0 for twice the number of CPUs). Raises MissingProgram if the runtime or conmon
+        is not installed."""
         self._paths = paths
         self._clock = clock or SystemClock()
-        self._conmon = host.program("conmon", "conmon", "it watches over containers")
+        self._conmon = host.program("conmon", "conmon", "it monitors containers")
         self.layout: CgroupLayout = cgroups.detect()
         if driver == "auto":
             driver = "systemd" if self.layout.version == "v2" and cgroups.systemd_runs() else "cgroupfs"
@@ -98,15 +96,15 @@ class Conmon:
         self._making = 0
         self._serial = 0
         self._detached = Background()
-        """Commands that nobody waits for any more."""
+        """Detached commands that are still running."""
 
     @property
     def cgroup(self) -> str:
-        """`v1/cgroupfs`, as the node's description says it."""
+        """The cgroup version and driver for the node's description, such as `v1/cgroupfs`."""
         return f"{self.layout.version}/{'systemd' if self._systemd else 'cgroupfs'}"
 
     def close(self) -> None:
-        """Forget everything and give back descriptors. Containers and their monitors live on."""
+        """Clear the cache and close all descriptors. Containers and their monitors keep running."""
         for container in self._containers.values():
             container.close()
             container.ended.cancel()
@@ -115,7 +113,7 @@ class Conmon:
     # ------------------------------------------------------------------------------------ create
 
     async def create(self, launch: Launch) -> int:
-        """See RuntimePort. A container that a former, interrupted call has made is taken as it is."""
+        """See RuntimePort. A container that an earlier, interrupted call created is reused."""
         task_id = launch.task.id
         existing = self._find(task_id)
         if existing is not None:
@@ -191,7 +189,7 @@ class Conmon:
                     "killed the OCI runtime for lack of memory. Raise the limit to 16 MiB or more"
                 ) from error
             raise
-        # conmon is init's parent and reaps it only to write the exit file, so the pid cannot be another's.
+        # conmon is init's parent and reaps it only when it writes the exit file, so the pid has not been reused.
         write(directory / "init", f"{pid} {start_time(pid)}")
         self._adopt(task_id)
         tmpfs_modes.apply(pid, launch.mounts)
@@ -201,19 +199,19 @@ class Conmon:
         return runc_shortcuts.never_ran(container, self._runtimes.root, self._paths.log(container.task_id))
 
     async def _discard(self, task_id: str) -> None:
-        """Take back a creation that failed or was cancelled."""
+        """Clean up after a creation that failed or was cancelled."""
         with suppress(Unavailable, OSError):
             await self.delete(task_id)
 
     # ------------------------------------------------------------------------------------ start and signals
 
     async def start(self, task_id: str) -> None:
-        """See RuntimePort. Starting one that runs already, or has ended, changes nothing."""
+        """See RuntimePort. Starting a container that is running or has exited does nothing."""
         container = self._need(task_id)
         if container.ended.done() or await runc_shortcuts.start(container, self._runtimes.root):
             return
         code, words = await self._runtimes.run(container.record.runtime, "start", task_id)
-        over = "already running" in words or "has stopped" in words  # before we have heard of its end
+        over = "already running" in words or "has stopped" in words  # its exit may not have been noticed yet
         if code and not container.ended.done() and not over:
             raise Invalid(conmon.runtime_words(words))
 
@@ -238,7 +236,7 @@ class Conmon:
             raise Unavailable(f"task {task_id} cannot be {verb}: {conmon.runtime_words(words)}")
 
     async def limit(self, task: Task) -> None:
-        """Give a container that runs the limits of the task's spec. Raises Invalid with the runtime's own words."""
+        """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
         container = self._need_running(task.id)
         place = container.bundle / "resources.json"
         place.write_text(json.dumps(limits(task, self.layout, host.devices(disk_paths(task)))))
@@ -252,7 +250,7 @@ class Conmon:
             raise Invalid(f"the limits cannot be changed: {conmon.runtime_words(words)}")
 
     def processes(self, task_id: str) -> Sequence[int]:
-        """Ids of the container's processes on this machine; NotFound when it does not run."""
+        """Return the host pids of the container's processes. Raises NotFound if it is not running."""
         return self._need_running(task_id).processes()
 
     # ------------------------------------------------------------------------------------ ends
@@ -286,7 +284,7 @@ class Conmon:
         return tuple(task_id for task_id in found if not self._is_void(task_id))
 
     def _is_void(self, task_id: str) -> bool:
-        """Whether what is there is no container in the sense of this port: to be made again."""
+        """Return whether the container's start was interrupted before its command ran, so that it must be recreated."""
         fifo = runc_shortcuts.exec_fifo(self._runtimes.root, task_id)
         if not fifo.exists() or not (self._exits / task_id).exists():
             return False
@@ -314,8 +312,9 @@ class Conmon:
         return self._containers.get(task_id) or self._adopt(task_id)
 
     def _adopt(self, task_id: str) -> Container | None:
-        """Read a container's files and begin to watch it; None when there is none. One that is known already, since a
-        client has joined it while it was being made, stays the same object: others wait on it."""
+        """Read a container's files and start watching it. Returns None if it does not exist. If the container is
+        already cached (a client attached while it was being created), the same object is kept, because callers are
+        waiting on it."""
         directory = self._bundle(task_id)
         if not directory.is_dir():
             return None
@@ -352,8 +351,8 @@ class Conmon:
             container.ended.set_result(Exit(code=UNKNOWN_EXIT, finished_at=self._clock.now()))
 
     async def _thorough_removal(self, container: Container) -> None:
-        """Kill whatever is left in the cgroup (`pid: host` has no init whose end takes all others along) and
-        leave the rest to the runtime."""
+        """Kill the processes left in the cgroup (with `pid: host`, they do not die with init), then let the runtime
+        remove the rest."""
         cgroups.kill(self.layout, container.record.cgroup)
         pause = 0.001
         while pause < 1 and container.processes():
@@ -374,16 +373,17 @@ class Conmon:
     def _remove_files(self, task_id: str) -> None:
         shutil.rmtree(self._bundle(task_id), ignore_errors=True)
         with suppress(OSError):
-            self._paths.task_run(task_id).rmdir()  # unless others have something there
+            self._paths.task_run(task_id).rmdir()  # fails if other files are still there
         (self._exits / task_id).unlink(missing_ok=True)
-        socket = self._sockets / task_id  # conmon's link to the bundle, or a directory where paths are short
+        # conmon's link to the bundle, or a directory if the path is short enough
+        socket = self._sockets / task_id
         if socket.is_symlink():
             socket.unlink(missing_ok=True)
         else:
             shutil.rmtree(socket, ignore_errors=True)
 
     def remove_parent(self) -> bool:
-        """Remove the parent cgroup when no container is left in it: for an agent that leaves the machine."""
+        """Remove the parent cgroup if it has no containers left. Used when the node leaves the cluster."""
         if self._making:
             return False
         parent = self._paths.cgroup_parent
@@ -396,7 +396,7 @@ class Conmon:
     async def exec(
         self, task_id: str, request: ExecRequest, stdin: AsyncIterator[ExecInput]
     ) -> AsyncIterator[ExecEvent]:
-        """See RuntimePort. The command begins when the first event is asked for."""
+        """See RuntimePort. The command starts when the first event is requested."""
         if not request.argv:
             raise Invalid("exec: there is no command to run")
         container = self._need_running(task_id)
@@ -438,7 +438,7 @@ class Conmon:
         return self._joined(task_id, joined, inputs)
 
     def resize(self, task_id: str, rows: int, cols: int) -> None:
-        """Of a container that has a terminal; NotFound when it does not run."""
+        """Resize the container's terminal. Raises NotFound if it is not running."""
         attach.resize(self._need_running(task_id).bundle, rows, cols)
 
     async def _joined(
@@ -454,7 +454,7 @@ class Conmon:
                 self._detached.start(joined.idle(), f"detached from {task_id}")
 
     async def _attachable(self, task_id: str) -> tuple[Container, socket.socket]:
-        """The container and its socket; waits for a container that is being made."""
+        """Return the container and its attach socket, waiting if the container is still being created."""
         deadline = self._clock.monotonic() + _ATTACH_TIMEOUT
         while True:
             container = self._find(task_id)
@@ -464,7 +464,7 @@ class Conmon:
                 with suppress(OSError):
                     return container, attach.connect(self._sockets / task_id)
             if self._clock.monotonic() > deadline:
-                raise NotFound(f"task {task_id} has no container on this node that could be attached to")
+                raise NotFound(f"task {task_id} has no container on this node to attach to")
             await asyncio.sleep(0.01)
 
     async def attached(self, task_id: str) -> None:
@@ -488,7 +488,7 @@ class Conmon:
         write(document, json.dumps(process))
         argv = [container.record.runtime, f"--root={self._runtimes.root}", "exec", "--process", str(document)]
         if container.record.known_to_runc:
-            # What goes wrong is said to the client all the same, as plain text.
+            # Errors still reach the client, as plain text.
             argv.insert(1, "--log=/dev/null")
         argv += ["--pid-file", str(pidfile), container.task_id]
         try:
@@ -502,8 +502,8 @@ class Conmon:
     # ------------------------------------------------------------------------------------ stats
 
     async def stats(self, task_id: str) -> ContainerStats:
-        """See RuntimePort. Network figures are those of the container's own interfaces but loopback; with
-        the machine's network they are 0."""
+        """See RuntimePort. Network counters cover the container's own interfaces except loopback, and are 0 with host
+        networking."""
         container = self._need(task_id)
         used = cgroups.usage(self.layout, container.record.cgroup)
         if used is None:
@@ -534,6 +534,6 @@ def _logless(launch: Launch) -> bool:
 
 
 def _stdin_once(spec: ContainerSpec) -> bool:
-    """Whether the process's input ends when a client leaves; a terminal's has no end."""
+    """Return whether the process's input closes when a client disconnects. A terminal's input never does."""
     once = spec.attach_first if spec.stdin_once is None else spec.stdin_once
     return once and not spec.tty

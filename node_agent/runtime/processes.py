@@ -1,4 +1,4 @@
-"""Processes of others, watched without being their parent: descriptors, start times, ends."""
+"""Helpers for watching processes that are not our children: pidfds, start times and exits."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from typing import Any
 
 
 async def readable(descriptor: int, instead: asyncio.Future[Any] | None = None) -> None:
-    """Wait until the descriptor can be read (for a pidfd: until the process has ended), or until the future
-    `instead` is done, which is left as it is."""
+    """Wait until the descriptor is readable (for a pidfd, until the process has exited), or until the future `instead`
+    is done. That future is never cancelled."""
     loop = asyncio.get_running_loop()
     future: asyncio.Future[None] = loop.create_future()
 
@@ -47,8 +47,8 @@ def _done(future: asyncio.Future[None]) -> None:
 
 
 def read_text(path: Path) -> str:
-    """A small file, or one of a process; "" when there is none. What else goes wrong is raised: an agent that has no
-    descriptor left must not take a container for gone."""
+    """Read a small file or a /proc file, or return "" if it does not exist. Other errors are raised, so that an agent
+    that has run out of descriptors does not conclude that a container is gone."""
     try:
         return path.read_text()
     except (FileNotFoundError, NotADirectoryError, ProcessLookupError):
@@ -56,8 +56,8 @@ def read_text(path: Path) -> str:
 
 
 def start_time(pid: int) -> int:
-    """When a process started, in clock ticks since boot (field 22 of proc(5) stat); 0 when there is none or
-    it has ended. Together with the pid it names a process for as long as the machine runs."""
+    """Return a process's start time in clock ticks since boot (field 22 of proc(5) stat), or 0 if it has exited.
+    Together with the pid, it identifies a process until the next reboot."""
     try:
         descriptor = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
     except (FileNotFoundError, ProcessLookupError):
@@ -73,7 +73,7 @@ def start_time(pid: int) -> int:
 
 
 def open_process(pid: int, started: int) -> int | None:
-    """A pidfd of the process with this pid and start time; None when it has ended."""
+    """Return a pidfd of the process with this pid and start time, or None if it has exited."""
     try:
         descriptor = os.pidfd_open(pid)
     except ProcessLookupError:
@@ -90,22 +90,22 @@ def open_process(pid: int, started: int) -> int | None:
 
 
 def read_pid(text: str) -> int:
-    """The number in a pid file's text; 0 when it holds none (yet)."""
+    """Parse the text of a pid file. Returns 0 if it has no number (yet)."""
     with suppress(ValueError):
         return int(text.strip())
     return 0
 
 
 def alive(descriptor: int) -> bool:
-    """Whether the process of a pidfd has not ended (one that has ended can still be signalled until its
-    parent has taken note, so the descriptor is asked)."""
+    """Return whether the process of a pidfd is still running. The descriptor is polled, because a zombie can still be
+    signalled."""
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
     return not poll.poll(0)
 
 
 async def ends(descriptor: int, timeout: float) -> bool:
-    """Whether the process of a pidfd ends within `timeout` seconds."""
+    """Return whether the process of a pidfd exits within `timeout` seconds."""
     try:
         async with asyncio.timeout(timeout):
             await readable(descriptor)

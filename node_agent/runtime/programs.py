@@ -1,4 +1,4 @@
-"""The OCI runtimes of this node: which there are, and running one."""
+"""Finds and runs this node's OCI runtimes."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ _WELL_KNOWN = ("crun", "kata-runtime", "runc", "runsc", "youki")
 
 
 class OciRuntimes:
-    """runc and its like, over one directory for their state."""
+    """runc and compatible runtimes, sharing one state directory."""
 
     def __init__(self, root: Path, default: str, named: Mapping[str, str], *, systemd: bool) -> None:
-        """`named` maps names that a spec may ask for to programs, beside those in PATH. MissingProgram when the default
-        one is not installed."""
+        """`named` maps additional runtime names to programs, besides those in PATH. Raises MissingProgram if the
+        default runtime is not installed."""
         self.root = root
         self.environment = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
-            # Runs of a few milliseconds that never fill the heap: collecting garbage only costs.
+            # The runtime runs for a few milliseconds and never fills the heap, so garbage collection only wastes time.
             "GOGC": "off",
         }
         self._default = default
@@ -36,20 +36,20 @@ class OciRuntimes:
         self.path("")
 
     def names(self) -> Sequence[str]:
-        """The OCI runtimes that a spec may name on this node."""
+        """Return the OCI runtimes that a spec may use on this node."""
         installed = (name for name in _WELL_KNOWN if host.installed(name))
         return sorted({self._default, *self._named, *installed})
 
     def path(self, name: str) -> str:
-        """The program of an OCI runtime by the name that a spec gives it: only what is meant to be one, since
-        it is run as root."""
+        """Return the path of an OCI runtime by name. Only known runtimes are accepted, because the program runs as
+        root."""
         wanted = _ALIASES.get(name, name) or self._default
         path = self._paths.get(wanted)
         if path is None:
             names = self.names()
             if wanted not in names:
                 raise Invalid(
-                    f"runtime: {wanted!r} is no OCI runtime of this node: it has {', '.join(names)}"
+                    f"runtime: {wanted!r} is not an OCI runtime on this node: it has {', '.join(names)}"
                 )
             program = self._named.get(wanted, wanted)
             path = host.program(program, wanted, "the OCI runtime")
@@ -57,7 +57,7 @@ class OciRuntimes:
         return path
 
     async def run(self, runtime: str, *arguments: str) -> tuple[int, str]:
-        """Run the OCI runtime: (exit code, what it printed)."""
+        """Run the OCI runtime and return its exit code and output."""
         argv = [runtime, f"--root={self.root}"]
         if self._systemd:
             argv.append("--systemd-cgroup")
@@ -79,7 +79,7 @@ class OciRuntimes:
 
 
 def _spawn(argv: Sequence[str], environment: dict[str, str]) -> tuple[subprocess.Popen[bytes], int]:
-    """A process, and the descriptor from which all that it prints can be read."""
+    """Start a process, and return it with a descriptor for reading its stdout and stderr."""
     reader, writer = os.pipe()
     try:
         process = subprocess.Popen(

@@ -1,7 +1,6 @@
-"""What `runc start` and `runc delete` do in the usual case, without the cost of their processes.
+"""Does the work of `runc start` and `runc delete` directly in the common case, to avoid starting runc.
 
-`root` is the directory of runc's own state.
-"""
+`root` is runc's state directory."""
 
 from __future__ import annotations
 
@@ -21,7 +20,7 @@ _BROKEN_START = b"write exec fifo"
 
 
 async def start(container: Container, root: Path) -> bool:
-    """Have the container's command run. False when that is left to the runtime."""
+    """Start the container's command. Returns False if the runtime must do it instead."""
     if not container.record.known_to_runc or container.record.hooked:
         return False
     fifo = exec_fifo(root, container.task_id)
@@ -29,20 +28,20 @@ async def start(container: Container, root: Path) -> bool:
         return True
     if _waits_to_start(container.pid):
         return False
-    # It runs already; an agent that was killed in the middle has left the FIFO.
+    # It is already running; an agent that was killed while starting it left the FIFO behind.
     fifo.unlink(missing_ok=True)
     return True
 
 
 def _waits_to_start(pid: int) -> bool:
-    """Whether a container's process is still runc's own, which has a name of its own."""
+    """Return whether the container's process is still runc's init, which is recognized by its name."""
     return read_text(Path(f"/proc/{pid}/comm")).startswith("runc:[")
 
 
 async def _release(container: Container, fifo: Path) -> bool:
-    """Let init go the way `runc start` does: it waits for a reader of its FIFO, writes one byte and then
-    executes the command; the FIFO is removed, which is how runc tells `created` from `running`.
-    False when that does not work out, and runc should try itself."""
+    """Release init as `runc start` does. Init waits for a reader on its FIFO, writes one byte, and executes the
+    command. The FIFO is then removed, which is how runc distinguishes `running` from `created`. Returns False if this
+    fails and runc should try instead."""
     try:
         if not stat.S_ISFIFO(fifo.stat().st_mode):
             return False
@@ -62,13 +61,13 @@ async def _release(container: Container, fifo: Path) -> bool:
 
 
 def exec_fifo(root: Path, task_id: str) -> Path:
-    """Where runc's init waits for a reader before it executes the command."""
+    """Return the FIFO on which runc's init waits before it executes the command."""
     return root / task_id / "exec.fifo"
 
 
 def never_ran(container: Container, root: Path, log: Path) -> bool:
-    """Whether the container ended because an agent was killed just while it let init go: its reader was
-    gone before init had written, which init says in the log. Nothing of the command has run."""
+    """Return whether the container exited without running its command, because an agent was killed while releasing
+    init. In that case init fails to write to the FIFO, and logs the error."""
     if not container.record.known_to_runc or not container.ended.done() or container.ended.result().code != 1:
         return False
     if not exec_fifo(root, container.task_id).exists():
@@ -80,9 +79,9 @@ def never_ran(container: Container, root: Path, log: Path) -> bool:
 
 
 def delete(container: Container, root: Path) -> bool:
-    """What `runc delete` does for a container that has ended, without its process: remove the cgroups,
-    which the kernel refuses while anything runs in them, then runc's record. False when it is not that
-    simple (another runtime, systemd's scopes, processes left in the cgroup)."""
+    """Delete an exited container as `runc delete` does: remove its cgroups (which fails while a process is in them),
+    then runc's state. Returns False if the runtime must do it: for another runtime, systemd scopes, hooks or leftover
+    processes."""
     if not container.record.known_to_runc or container.record.systemd or container.record.hooked:
         return False
     if not container.ended.done():

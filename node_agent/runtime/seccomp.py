@@ -1,9 +1,8 @@
-"""Seccomp profiles: from the form of Docker and containers-common to the OCI configuration's.
+"""Converts seccomp profiles from the format of Docker and containers-common to the OCI format. Pure.
 
-A profile in Docker's form is a superset of the OCI one: an `archMap` instead of `architectures`, and rules
-with `includes` and `excludes` by architecture, capability and kernel version. Pure; `Profiles` keeps the JSON
-text made for each set of capabilities, since that text is the larger part of every config.json.
-"""
+Docker's format is a superset of the OCI one: it has an `archMap` instead of `architectures`, and rules with `includes`
+and `excludes` by architecture, capability and kernel version. `Profiles` caches the JSON text for each set of
+capabilities, because it is the largest part of every config.json."""
 
 from __future__ import annotations
 
@@ -15,7 +14,7 @@ from typing import Any
 from node_agent.runtime import default_seccomp
 from pyswarm.errors import Invalid
 
-Json = dict[str, Any]  # a JSON document's own shape
+Json = dict[str, Any]  # arbitrary JSON
 
 _SCMP_ARCH: Mapping[str, str] = {
     "x86_64": "SCMP_ARCH_X86_64",
@@ -37,22 +36,21 @@ _ERRNO: Mapping[str, int] = {"EPERM": 1, "EINVAL": 22, "ENOSYS": 38}
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """What the conditions of a profile look at."""
+    """The host properties that a profile's conditions can test."""
 
     machine: str
-    """As `uname -m` says."""
+    """The output of `uname -m`."""
     kernel: tuple[int, int] = (4, 8)
     x32: bool = True
-    """False where the kernel is known to run no programs of the x32 ABI."""
+    """False if the kernel is known not to support the x32 ABI."""
 
 
 def convert(profile: Json, machine: Machine, capabilities: frozenset[str]) -> Json:
-    """The OCI `linux.seccomp` object for a container with these capabilities on this machine.
+    """Return the OCI `linux.seccomp` object for a container with these capabilities on this machine.
 
-    Rules whose condition does not hold are left out, and so are those that only repeat the default action.
-    A listener's path is left out too: it would make the runtime, as root, connect to any socket of the node.
-    Invalid when the document is no profile.
-    """
+    Rules are dropped if their condition is false or they only repeat the default action. The listener path is dropped
+    too, because it would let a profile make the runtime connect to any socket on the node as root. Raises Invalid if
+    the document is not a profile."""
     default = profile.get("defaultAction")
     if not isinstance(default, str):
         raise Invalid("security_opt seccomp: the profile has no defaultAction")
@@ -117,7 +115,7 @@ def _rule(entry: Json) -> Json:
 
 
 def _errno(entry: Json, number: str, name: str) -> int | None:
-    """`errnoRet`, or what the newer spelling by name says."""
+    """Return the errno from the numeric field (`errnoRet`), or from the newer field that gives it by name."""
     if entry.get(number) is not None:
         return int(entry[number])
     text = entry.get(name)
@@ -131,7 +129,7 @@ def _is_default(rule: Json, default: str, default_errno: int) -> bool:
 
 
 def _unique(rules: Any) -> list[Json]:
-    """Without the repetitions, which libseccomp would only chew twice."""
+    """Remove duplicate rules, which would only slow libseccomp down."""
     seen: set[str] = set()
     result: list[Json] = []
     for rule in rules:
@@ -149,7 +147,7 @@ def _version(text: str) -> tuple[int, int]:
 
 @dataclass(slots=True)
 class Profiles:
-    """Profiles ready to be pasted into a config.json."""
+    """A cache of profiles as JSON text, ready to insert into a config.json."""
 
     machine: Machine
     _texts: dict[tuple[str, frozenset[str]], str] = field(
@@ -157,8 +155,8 @@ class Profiles:
     )
 
     def text(self, content: str, capabilities: frozenset[str]) -> str:
-        """JSON of `linux.seccomp`. `content` is a whole profile as `security_opt` carries it, "" the default.
-        Invalid when it cannot be used."""
+        """Return the JSON for `linux.seccomp`. `content` is a whole profile from `security_opt`, or "" for the default.
+        Raises Invalid if it cannot be used."""
         key = (content, capabilities)
         text = self._texts.get(key)
         if text is None:

@@ -1,4 +1,4 @@
-"""Users and groups by name, looked up in a container's own /etc/passwd and /etc/group."""
+"""Looks up users and groups in a container's own /etc/passwd and /etc/group."""
 
 from __future__ import annotations
 
@@ -21,8 +21,9 @@ class User:
 
 
 def resolve(text: str, passwd: str, group: str) -> User:
-    """`user`, `uid`, `user:group` or `uid:gid` by the two files' text, as Docker reads them: an unknown
-    number stands for itself, an unknown name is Invalid; without a group the user's own and its others."""
+    """Resolve `user`, `uid`, `user:group` or `uid:gid` from the text of the two files, as Docker does. An unknown
+    number is used as it is, and an unknown name raises Invalid. Without a group, the user's primary and supplementary
+    groups apply."""
     name, separator, group_name = text.partition(":")
     entry = _passwd_entry(name, passwd)
     if entry is None and not name.isdecimal():
@@ -35,7 +36,7 @@ def resolve(text: str, passwd: str, group: str) -> User:
 
 
 def _passwd_entry(name: str, passwd: str) -> tuple[str, int, int] | None:
-    """A login name wins over a number, as in Docker."""
+    """Find a user's (login, uid, gid). A login name takes precedence over a number, as in Docker."""
     by_number: tuple[str, int, int] | None = None
     for line in passwd.splitlines():
         fields = line.split(":")
@@ -60,7 +61,7 @@ def _gid(name: str, group: str) -> int:
 
 
 def _groups(group: str) -> list[tuple[list[str], int]]:
-    """(members, gid) of each line."""
+    """Return (members, gid) for each line of a group file."""
     result: list[tuple[list[str], int]] = []
     for line in group.splitlines():
         fields = line.split(":")
@@ -70,13 +71,13 @@ def _groups(group: str) -> list[tuple[list[str], int]]:
 
 
 def of_process(pid: int, text: str) -> User:
-    """`resolve` by the files of the container in which a process runs."""
+    """Resolve a user with the files of the container in which `pid` runs."""
     root = f"/proc/{pid}/root"
     return resolve(text, read_inside(root, "etc/passwd"), read_inside(root, "etc/group"))
 
 
 def read_inside(root: str, path: str) -> str:
-    """The text of a file as seen from inside `root`: links in it cannot lead out. "" when there is none."""
+    """Read a file inside `root` without letting symlinks escape it. Returns "" if it does not exist."""
     with (
         suppress(OSError),
         os.fdopen(open_in_root(Path(root), path, os.O_RDONLY | os.O_NONBLOCK), "rb") as file,

@@ -49,8 +49,8 @@ def test_options() -> None:
 @pytest.mark.parametrize(
     ("options", "exporter", "words"),
     [
-        ({}, "local", "output 'local' is not served"),
-        ({"requestid": "frontend.lint"}, "", "frontend.lint is not served"),
+        ({}, "local", "output 'local' is not supported"),
+        ({"requestid": "frontend.lint"}, "", "frontend.lint is not supported"),
         ({"platform": "linux/amd64,linux/arm64"}, "", "multi-platform"),
         ({"context:x": "input:x"}, "", "build context x"),
     ],

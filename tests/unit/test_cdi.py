@@ -153,4 +153,4 @@ def test_descriptions_on_disk(tmp_path: Path, caplog: pytest.LogCaptureFixture) 
     found = cdi.read([tmp_path / "a", tmp_path / "b", tmp_path / "none"])
     assert list(found) == [f"nvidia.com/gpu={name}" for name in ("0", "GPU-aa", "1", "all")]
     assert found["nvidia.com/gpu=0"].edits == {}
-    assert sum("is no description of devices" in record.message for record in caplog.records) == 4
+    assert sum("is not a valid CDI spec" in record.message for record in caplog.records) == 4

@@ -178,7 +178,7 @@ def test_ulimits_above_the_agents_own() -> None:
         (process.INFINITY, process.INFINITY),
     ]
     assert len(made.warnings) == 2
-    assert "1000 it is instead of 3000" in made.warnings[0]
+    assert "using 1000 instead of 3000" in made.warnings[0]
     assert "unlimited" in made.warnings[1]
 
 

@@ -322,7 +322,7 @@ def test_all_ports_of_the_image_are_published_when_asked_for() -> None:
         ({"Memory": "64m"}, "HostConfig.Memory must be a whole number, not a string"),
         ({"PortBindings": {"http": []}}, "invalid port"),
         ({"PortBindings": {"80/tcp": [{"HostPort": "80-90"}]}}, 'invalid port specification: "80-90"'),
-        ({"RestartPolicy": {"Name": "often"}}, "'often': no, always"),
+        ({"RestartPolicy": {"Name": "often"}}, "'often': use no, always"),
         ({"Tmpfs": {"/run": "mode=9"}}, "invalid mode for a tmpfs"),
     ],
 )

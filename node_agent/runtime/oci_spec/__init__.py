@@ -1,9 +1,7 @@
-"""A task as an OCI runtime configuration (config.json): pure.
+"""Converts a task to an OCI runtime configuration (config.json). Pure.
 
-`config.build` gives what Docker gives a container of the same options, so that images behave alike: its default
-devices and mounts, masked and read-only paths, capabilities and device rules. Field names and meanings are
-those of the OCI runtime specification 1.0.2; defaults are those of Docker Engine.
+`config.build` gives a container the same defaults as Docker, so that images behave the same: devices, mounts, masked
+and read-only paths, capabilities and device rules. Fields follow the OCI runtime specification 1.0.2.
 
-What the machine cannot do is an `Invalid` where the container would not be what was asked for, and a warning
-(in `Bundle.warnings`) where Docker only warns as well.
-"""
+An option that the machine does not support raises `Invalid` if the container would differ from what was requested.
+Where Docker only warns, it becomes a warning in `Bundle.warnings`."""

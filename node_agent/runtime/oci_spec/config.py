@@ -1,4 +1,4 @@
-"""The whole configuration, and its `linux` part but for devices and resources."""
+"""Builds the whole configuration, including its `linux` section except for devices and resources."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ from pyswarm.validation.system_paths import MASKED, READ_ONLY
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bundle:
-    """A configuration but for its seccomp part, which is pasted in as text by `text`."""
+    """An OCI configuration without its seccomp section, which `text` inserts as pre-rendered JSON."""
 
     config: Json
     """`linux` is its last key."""
     seccomp: str | None
-    """None is unconfined, "" the default profile, else a profile's content."""
+    """None for unconfined, "" for the default profile, otherwise a profile's content."""
     capabilities: frozenset[str]
     cgroup: str
     """The container's cgroup, absolute inside each hierarchy."""
     warnings: tuple[str, ...] = ()
 
     def text(self, seccomp: str = "") -> str:
-        """config.json with this JSON text as `linux.seccomp`."""
+        """Return config.json, with this JSON text as `linux.seccomp`."""
         text = json.dumps(self.config, separators=(",", ":"), ensure_ascii=False)
         return f'{text[:-2]},"seccomp":{seccomp}}}}}' if seccomp else text
 
 
 def device_paths(launch: Launch) -> tuple[str, ...]:
-    """Paths of the node that must be looked up (stat) before `build`; `/dev` stands for every device."""
+    """Return the host paths to stat before `build`. `/dev` stands for every device."""
     container = launch.task.spec.container
     paths = ["/dev"] if container.privileged else []
     paths += [device.path_on_host for device in container.devices if not is_name(device.path_on_host)]
@@ -57,11 +57,10 @@ def build(
     host: Host | None = None,
     devices: Mapping[str, Sequence[DeviceNode]] | None = None,
 ) -> Bundle:
-    """The configuration of a task's container.
+    """Build the configuration of a task's container.
 
-    `devices` maps each of `device_paths(launch)` to the devices found there (several for a directory, none
-    when it does not exist). Raises Invalid, naming the field, for what cannot be had.
-    """
+    `devices` maps each of `device_paths(launch)` to the devices found there (several for a directory, none if it does
+    not exist). Raises Invalid, naming the field, for an option that cannot be satisfied."""
     context = Context(launch, cgroup, host or Host(), devices or {})
     spec = launch.task.spec.container
     _refuse_unsupported(spec, launch.joined)
@@ -90,7 +89,7 @@ def build(
 
 
 def _refuse_unsupported(spec: ContainerSpec, joined: Collection[str]) -> None:
-    """Modes that need something a node does not have: better an error than a container of another kind."""
+    """Raise Invalid for namespace and isolation modes that nodes do not support, instead of silently ignoring them."""
     private = ("", "private", "host")
     for name, value, allowed in (
         ("pid", spec.pids_mode, private),
@@ -145,12 +144,13 @@ def _namespaces(context: Context) -> list[Json]:
 
 
 def _namespace(launch: Launch, kind: str) -> Json:
-    """A new one, or another container's."""
+    """Return the entry for a new namespace, or for joining another container's."""
     return {"type": kind, "path": str(launch.joined[kind])} if kind in launch.joined else {"type": kind}
 
 
 def _private_cgroup(context: Context) -> bool:
-    """Docker's default: a cgroup namespace on v2, also for privileged containers, and the host's on v1."""
+    """Return whether the container gets its own cgroup namespace. As in Docker, the default is yes on v2 (even if
+    privileged) and no on v1."""
     mode = context.spec.cgroup_mode
     if mode == "private" and not context.cgroup.namespaces:
         raise Invalid("cgroup: this kernel has no cgroup namespaces: leave out `cgroup: private`")
@@ -166,10 +166,12 @@ def _sysctls(context: Context) -> dict[str, str]:
         values = {name: value for name, value in DEFAULT_SYSCTLS.items() if name in context.host.sysctls}
     if spec.domainname:
         if spec.uts_mode == "host":
-            raise Invalid("domainname: with `uts: host` the name is the machine's own: leave one of them out")
+            raise Invalid(
+                "domainname: cannot be set with `uts: host`, which uses the host's name: remove one of them"
+            )
         values["kernel.domainname"] = spec.domainname
     for name, value in spec.sysctls.items():
         if name.startswith("net.") and launch.netns is None:
-            raise Invalid(f"sysctls.{name}: the container has the machine's own network: set it there")
+            raise Invalid(f"sysctls.{name}: the container uses the host's network: set it on the host")
         values[name] = value
     return values

@@ -1,4 +1,4 @@
-"""What every part of a configuration may look at: the task, the machine, and how it is to be secured."""
+"""The inputs for building a configuration: the task, the host and the security options."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from node_agent.runtime.cgroups import CgroupLayout
 from pyswarm.specs import ContainerSpec, ResourceRequirements
 from pyswarm.validation import capabilities
 
-Json = dict[str, Any]  # a JSON document's own shape
+Json = dict[str, Any]  # arbitrary JSON
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeviceNode:
-    """A device as stat(2) of the node shows it."""
+    """A host device, as reported by stat(2)."""
 
     path: str
     kind: str
@@ -30,35 +30,35 @@ class DeviceNode:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Host:
-    """What of the machine and of the agent's own rights decides a configuration."""
+    """The host features and agent privileges that affect a configuration."""
 
     capabilities: frozenset[str] = frozenset(capabilities.ALL)
-    """What the agent holds and can so give away."""
+    """The capabilities that the agent has, and can therefore grant."""
     hard_limits: Mapping[str, int] | None = None
-    """The agent's hard limits by RLIMIT name, where it may not raise them (no CAP_SYS_RESOURCE)."""
+    """The agent's hard limits by RLIMIT name, if it cannot raise them (no CAP_SYS_RESOURCE)."""
     oom_score_adj_min: int = -1000
-    """No lower value can be set."""
+    """The lowest value that the agent can set."""
     apparmor: bool = False
     apparmor_profile: str = ""
-    """What containers get by default."""
+    """The default profile for containers."""
     sysctls: frozenset[str] = frozenset()
     """Which of DEFAULT_SYSCTLS this kernel has."""
     init: str = ""
     """Path of the static init program; "" when there is none."""
     recursive_read_only: bool = False
-    """Whether kernel and runtime can make all that is mounted below a bind read-only (`rro`)."""
+    """Whether the kernel and the runtime support recursively read-only bind mounts (`rro`)."""
 
 
 DEFAULT_SYSCTLS: Mapping[str, str] = {
     "net.ipv4.ip_unprivileged_port_start": "0",
     "net.ipv4.ping_group_range": "0 2147483647",
 }
-"""Docker's: with a namespace of its own, any process may listen on port 80 and send a ping."""
+"""As in Docker: in its own network namespace, any process may listen on port 80 and send a ping."""
 
 
 @dataclass(frozen=True, slots=True)
 class Security:
-    """`security_opt`, read."""
+    """The parsed `security_opt`."""
 
     seccomp: str | None = ""
     apparmor: str = ""
@@ -66,13 +66,13 @@ class Security:
     no_new_privileges: bool = False
     writable_cgroups: bool = False
     masked: tuple[str, ...] | None = None
-    """In place of the usual paths."""
+    """Replaces the default masked paths."""
     read_only: tuple[str, ...] | None = None
 
 
 @dataclass(slots=True)
 class Context:
-    """What every part of the configuration may look at."""
+    """The inputs that every section of the configuration is built from."""
 
     launch: Launch
     cgroup: CgroupLayout

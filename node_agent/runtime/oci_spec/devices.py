@@ -1,4 +1,4 @@
-"""Devices: which a container has, and the rules for what it may do with them."""
+"""Builds a container's device nodes and device cgroup rules."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _STANDARD_DEVICES = frozenset(
 
 
 def device_nodes(context: Context) -> list[tuple[str, DeviceNode, str]]:
-    """(path in the container, device, permissions), each path once, later entries winning."""
+    """Return (path in the container, device, permissions) for each path. Later entries win."""
     found: dict[str, tuple[str, DeviceNode, str]] = {}
     if context.spec.privileged:
         for node in context.devices.get("/dev", ()):
@@ -59,11 +59,9 @@ def _mapped(context: Context, mapping: DeviceMapping, where: str) -> list[tuple[
     if not source.startswith("/"):
         raise Invalid(f"{where}: {source!r} is neither a path nor a name: /dev/... or vendor.com/class=name")
     if not target.startswith("/"):
-        raise Invalid(f"{where}: the path in the container, {target!r}, has to begin with /")
+        raise Invalid(f"{where}: the path in the container, {target!r}, must begin with /")
     if not mapping.permissions or set(mapping.permissions) - set("rwm"):
-        raise Invalid(
-            f"{where}: permissions {mapping.permissions!r} have to be some of the letters r, w and m"
-        )
+        raise Invalid(f"{where}: permissions {mapping.permissions!r} must consist of the letters r, w and m")
     nodes = context.devices.get(source, ())
     if not nodes:
         raise Invalid(f"{where}: this node has no device {source}")
@@ -96,7 +94,7 @@ def device_rules(context: Context) -> list[Json]:
 
 
 def _written_rule(text: str, where: str) -> Json:
-    """`c 13:* rwm`, Docker's form."""
+    """Parse a rule in Docker's format, such as `c 13:* rwm`."""
     fields = text.split()
     numbers = fields[1].split(":") if len(fields) == 3 else []
     if (
@@ -105,6 +103,6 @@ def _written_rule(text: str, where: str) -> Json:
         or not all(number == "*" or number.isdecimal() for number in numbers)
         or set(fields[2]) - set("rwm")
     ):
-        raise Invalid(f"{where}: {text!r} is no device rule: write it as `c 189:* rwm`")
+        raise Invalid(f"{where}: {text!r} is not a device rule: write it as `c 189:* rwm`")
     major, minor = (None if number == "*" else int(number) for number in numbers)
     return _allow(fields[2], fields[0], major, minor)

@@ -1,4 +1,4 @@
-"""The `mounts` part."""
+"""Builds the `mounts` section."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _HOST_SHM = _mount("/dev/shm", "bind", "/dev/shm", "rbind")
 
 
 def mounts_part(context: Context) -> list[Json]:
-    """The defaults that the task's own mounts do not replace, then those, then the init program."""
+    """Return the default mounts that the task does not override, then the task's mounts, then the init binary."""
     own = [_user_mount(context, mount) for mount in context.launch.mounts]
     taken = {str(mount["destination"]) for mount in own}
     result = [mount for mount in _default_mounts(context) if not _replaced(str(mount["destination"]), taken)]
@@ -66,7 +66,7 @@ def _user_mount(context: Context, mount: BindMount) -> Json:
     if "rro" in options and not context.host.recursive_read_only:
         if any(m.bind_read_only == "whole" and _clean(m.target) == target for m in context.spec.mounts):
             raise Invalid(
-                f"mounts: {target} cannot be read-only as a whole: this takes Linux 5.12 and runc 1.1"
+                f"mounts: {target} cannot be made recursively read-only: this requires Linux 5.12 and runc 1.1"
             )
         options = tuple("ro" if option == "rro" else option for option in options)
     return _mount(target, mount.type, mount.source, *options)
@@ -77,7 +77,7 @@ def _clean(target: str) -> str:
 
 
 def root_propagation(mounts: Sequence[BindMount]) -> str:
-    """What the root needs so that a mount's own propagation works (as in Docker): empty is the default."""
+    """Return the root propagation that the mounts' own propagation needs (as in Docker), or "" for the default."""
     options = {option for mount in mounts for option in mount.options}
     if options & {"shared", "rshared"}:
         return "shared"

@@ -1,4 +1,4 @@
-"""The `process` part: command, environment, user, capabilities, limits."""
+"""Builds the `process` section: command, environment, user, capabilities and limits."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ def process_part(context: Context, caps: tuple[str, ...]) -> Json:
     if context.security.apparmor:
         process["apparmorProfile"] = context.security.apparmor
     if not process["cwd"].startswith("/"):
-        raise Invalid(f"working_dir: {process['cwd']!r} is not absolute: it has to begin with /")
+        raise Invalid(f"working_dir: {process['cwd']!r} is not absolute: it must begin with /")
     return process
 
 
 def _groups(gid: int, groups: tuple[int, ...]) -> tuple[int, ...]:
-    """The primary group first, as Docker lists it, each once."""
+    """Return the groups without duplicates, with the primary group first as in Docker."""
     return tuple(dict.fromkeys((gid, *groups)))
 
 
@@ -60,19 +60,19 @@ def capability_sets(caps: Sequence[str]) -> Json:
 def _arguments(context: Context) -> tuple[str, ...]:
     spec, image = context.spec, context.launch.image
     entrypoint = image.entrypoint if spec.command is None else spec.command
-    # An entrypoint of one's own makes the image's CMD void, as with `docker run --entrypoint`.
+    # Overriding the entrypoint discards the image's CMD, as with `docker run --entrypoint`.
     inherited = image.cmd if spec.command is None else ()
     argv = (*entrypoint, *(inherited if spec.args is None else spec.args))
     if not argv:
-        raise Invalid("command: the image names no command to run: give one with `command` or `entrypoint`")
+        raise Invalid("command: the image has no command to run: set `command` or `entrypoint`")
     if not argv[0]:
         raise Invalid("command: the name of the program is empty")
     return (INIT_TARGET, "--", *argv) if spec.init else argv
 
 
 def environment(launch: Launch) -> tuple[str, ...]:
-    """`NAME=value` each, once: Docker's defaults, then image, `launch.env` and spec, later ones winning.
-    A bare `NAME` in the spec removes it."""
+    """Return the `NAME=value` entries from Docker's defaults, the image, `launch.env` and the spec. Later ones win, and
+    a bare `NAME` in the spec removes the variable."""
     spec = launch.task.spec.container
     values: dict[str, str] = {}
     defaults = [DEFAULT_PATH]
@@ -97,7 +97,7 @@ def _oom_score_adj(context: Context) -> int:
         return wanted
     if wanted != 0:
         context.warnings.append(
-            f"oom_score_adj: {wanted} is lower than the agent may set without CAP_SYS_RESOURCE: {least} it is"
+            f"oom_score_adj: {wanted} is lower than the agent may set without CAP_SYS_RESOURCE: using {least}"
         )
     return least
 
@@ -119,8 +119,8 @@ def _rlimits(context: Context) -> list[Json]:
         if most is not None and hard > most:
             if limit not in DEFAULT_LIMITS:
                 context.warnings.append(
-                    f"ulimits.{limit.name}: the agent may not raise its own hard limit {most} "
-                    f"(no CAP_SYS_RESOURCE): {most} it is instead of {_shown(hard)}"
+                    f"ulimits.{limit.name}: the agent may not raise its own hard limit {most} (no "
+                    f"CAP_SYS_RESOURCE): using {most} instead of {_shown(hard)}"
                 )
             hard, soft = most, min(soft, most)
         result.append({"type": name, "hard": hard, "soft": soft})
@@ -128,7 +128,8 @@ def _rlimits(context: Context) -> list[Json]:
 
 
 DEFAULT_LIMITS = (Ulimit(name="nofile", soft=1024, hard=524_288),)
-"""Docker's. The agent's own have no bound, and programs that go through all descriptors they may have would hang."""
+"""Docker's defaults. The agent's own limit is unbounded, which would hang programs that loop over every possible file
+descriptor."""
 
 
 def _shown(limit: int) -> str:

@@ -1,4 +1,4 @@
-"""The `resources` part: limits of processor, memory, processes and disks."""
+"""Builds the `resources` section: CPU, memory, process and disk limits."""
 
 from __future__ import annotations
 
@@ -32,15 +32,15 @@ def _limits(context: Context) -> Json:
 
 
 def limits(task: Task, cgroup: CgroupLayout, disks: Mapping[str, Sequence[DeviceNode]]) -> Json:
-    """What a container that runs may use from now on: the part of `build` that can change meanwhile. `disks` are
-    what is found at its `disk_paths`."""
+    """Return the limits that can be updated on a running container. `disks` are the devices found at its
+    `disk_paths`."""
     launch = Launch(task=task, image=ImageConfig(id="", digest=""), rootfs=Path())
-    # The runtime leaves as it is what is not named.
+    # The runtime leaves unspecified limits unchanged.
     return {"pids": {"limit": -1}, **_limits(Context(launch, cgroup, Host(), disks))}
 
 
 def disk_paths(task: Task) -> list[str]:
-    """The disks that the task's limits name."""
+    """Return the paths of the disks that the task's limits refer to."""
     wanted = task.spec.resources
     rates = (
         *wanted.blkio_read_bps,
@@ -83,7 +83,7 @@ def _memory(context: Context) -> Json:
     _swap(context, memory, limit)
     if wanted.swappiness is not None and wanted.swappiness != -1:
         if layout.version == "v2":
-            context.warnings.append("mem_swappiness: cgroup v2 has no such setting: it is left out")
+            context.warnings.append("mem_swappiness: cgroup v2 has no such setting: it is ignored")
         elif not 0 <= wanted.swappiness <= 100:
             raise Invalid(
                 f"mem_swappiness: {wanted.swappiness} is out of range: write a number from 0 to 100"
@@ -92,22 +92,22 @@ def _memory(context: Context) -> Json:
             memory["swappiness"] = wanted.swappiness
     if context.spec.oom_kill_disable:
         if layout.version == "v2":
-            context.warnings.append("oom_kill_disable: cgroup v2 has no such setting: it is left out")
+            context.warnings.append("oom_kill_disable: cgroup v2 has no such setting: it is ignored")
         else:
             memory["disableOOMKiller"] = True
     return memory
 
 
 def _swap(context: Context, memory: Json, limit: int) -> None:
-    """OCI counts memory and swap together; without a word about it Docker allows as much swap as memory."""
+    """Set the swap limit. OCI counts memory and swap together, and Docker's default allows as much swap as memory."""
     swap = context.resources.swap
     if not limit:
         if swap is not None and swap > 0:
-            raise Invalid("memswap_limit: a limit of swap needs a limit of memory beside it")
+            raise Invalid("memswap_limit: a swap limit requires a memory limit")
         return
     if not context.cgroup.swap:
         if swap is not None:
-            context.warnings.append("memswap_limit: this node cannot limit swap: it is left out")
+            context.warnings.append("memswap_limit: this node cannot limit swap: it is ignored")
         return
     memory["swap"] = limit * 2 if swap is None else -1 if swap < 0 else limit + swap
 
@@ -125,7 +125,7 @@ def _blkio(context: Context) -> Json:
                 )
         else:
             context.warnings.append(
-                "blkio_config.weight: this node's kernel has no I/O weights: it is left out"
+                "blkio_config.weight: this node's kernel has no I/O weights: it is ignored"
             )
     for key, name, group in (
         ("throttleReadBpsDevice", "device_read_bps", wanted.blkio_read_bps),

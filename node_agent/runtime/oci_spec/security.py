@@ -1,4 +1,4 @@
-"""`security_opt`, read."""
+"""Parses `security_opt`."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def read_security(context: Context) -> Security:
             writable = value != "false"
         else:
             raise Invalid(
-                f"{where}: {option!r} is no security option: use seccomp=, apparmor=, label=, "
+                f"{where}: {option!r} is not a security option: use seccomp=, apparmor=, label=, "
                 "systempaths=unconfined, no-new-privileges or writable-cgroups"
             )
     return Security(
@@ -49,7 +49,7 @@ def read_security(context: Context) -> Security:
 
 
 def _option(text: str) -> tuple[str, str]:
-    """`name=value`, or Docker's old `name:value`, at whichever comes first."""
+    """Split `name=value`, or Docker's old `name:value`, at whichever separator comes first."""
     cuts = [position for position in (text.find("="), text.find(":")) if position >= 0]
     if not cuts:
         return text, ""
@@ -63,14 +63,14 @@ def _seccomp_choice(value: str, where: str) -> str | None:
         return ""
     if not value.lstrip().startswith("{"):
         raise Invalid(
-            f"{where}: seccomp takes `unconfined`, `builtin` or the content of a profile; "
-            f"{value!r} is none of them (a file is read where the option is typed, not on the node)"
+            f"{where}: seccomp takes `unconfined`, `builtin` or the content of a profile, not {value!r} (a "
+            "profile file is read by the client, not on the node)"
         )
     return value
 
 
 DOCKERS_PROFILE = "docker-default"
-"""Who names it wants the default, which has another name here."""
+"""Selects the default profile, which has a different name in pyswarm."""
 
 
 def _apparmor_choice(context: Context, value: str, where: str) -> str:
