@@ -45,18 +45,11 @@ WORKERS := $(shell echo $$(( $$(nproc) * 3 / 2 )))
 LANES := 2
 FAST := not root and not e2e and not sim and not differential
 
-# Real clusters on a busy machine: what failed is shown, and has one more chance by itself. The last run tells what
-# needed it (tests/conftest.py).
-define real
-$(BIN)/python -m pytest $(1) $(ARGS) || $(BIN)/python -m pytest --last-failed --last-failed-no-failures=none --maxfail=5 -m "root or e2e or sim"
-endef
-
 test: deps-dev .venv/installed-dev ## All tests, those with real containers too (as root)
-	@rm -f build/second-tries
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(FAST)" $(ARGS)
 	$(BIN)/python -m pytest -q -n $(WORKERS) -m "differential and not root and not e2e" $(ARGS)
-	$(call real,-m "(root or e2e or sim) and not alone" -n $(LANES) --dist loadfile)
-	$(call real,-m alone)
+	$(BIN)/python -m pytest -m "(root or e2e or sim) and not alone" -n $(LANES) --dist loadfile $(ARGS)
+	$(BIN)/python -m pytest -m alone $(ARGS)
 
 test-s3: deps-dev .venv/installed-dev ## Backups of volumes at a SeaweedFS, whose program `weed` has to be there (as root)
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)

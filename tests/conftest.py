@@ -1,10 +1,9 @@
-"""What `integration` and `e2e` hold works on the machine itself: it needs root, and fast runs do not even read it."""
+"""Shared pytest settings. Tests in `integration` and `e2e` need root, and fast runs do not collect them."""
 
 from __future__ import annotations
 
 import gc
 from pathlib import Path
-from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -33,7 +32,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--backwards",
         action="store_true",
-        help="run the last test first: shows those that need another one to have run, and so fail any second try",
+        help="run the tests in reverse order, to find those that depend on an earlier test",
     )
 
 
@@ -44,7 +43,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """What was imported and collected stays: looking through it for garbage takes a tenth of the fast tests."""
+    """Freeze the imported modules: scanning them for garbage takes a tenth of the fast tests' time."""
     gc.freeze()
     gc.set_threshold(20_000, 20, 20)
 
@@ -61,19 +60,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
-    """A real cluster is in any state after a failed test: it goes, with its logs in that test's report, and the next
-    test gets a new one. pytest has no public way to end a module's fixtures."""
+    """Tear down the real cluster after a failed test, so that its logs are in that test's report and the next test
+    gets a fresh one. pytest has no public way to finalize a module's fixtures."""
     if item.stash.get(BROKE_OFF, False):
         item.session._setupstate.teardown_exact(None)
-
-
-def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """What passed at the second try alone is a fault to look for: `make test` shows it at its end."""
-    noted = config.rootpath / "build/second-tries"
-    if config.getoption("lf", default=False):
-        noted.parent.mkdir(exist_ok=True)
-        with noted.open("a") as file:
-            file.writelines(f"{report.nodeid}\n" for report in terminalreporter.stats.get("passed", ()))
-    if noted.exists() and (names := noted.read_text()):
-        terminalreporter.section("passed at the second try alone")
-        terminalreporter.write(names)
