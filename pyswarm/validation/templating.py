@@ -12,11 +12,14 @@ from pyswarm.docker.gotemplate.executor import Allowance, Template
 from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
-from pyswarm.specs import ContainerSpec, FileReference, Mount, Platform, ServiceSpec
+from pyswarm.specs import STACK_LABEL, ContainerSpec, FileReference, Mount, Platform, ServiceSpec
 
 Functions = Mapping[str, Callable[..., str]]
 Expand = Callable[[FieldPath, str], str]
 """Expands a template, given its field and its text."""
+_NAMES_TASK = re.compile(r"[\s({$]\.(Service|Node|Task)\b")
+_ESCAPED_BRACES = re.compile(r'\{\{-?\s*["`]\{\{')
+"""Matches `{{"{{"}}`, with which stacks of earlier releases had to write literal braces."""
 
 
 def task_context(task: Task, node: Node) -> Struct:
@@ -57,11 +60,11 @@ def _expander(task: Task, node: Node, functions: Functions | None = None) -> Exp
 
 
 def expand_container(task: Task, node: Node) -> ContainerSpec:
-    """Return the container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm, and with
-    per-slot volume names. Raises Invalid, naming the field.
+    """Return the container spec with the templates in `hostname`, `env` and `mounts` expanded as in Swarm, and with the
+    names of the slot's own volumes. Raises Invalid, naming the field.
 
-    Outside Swarm, braces are plain text, often a template for the application itself. They are therefore left alone in
-    a standalone container, and in a Compose project's variables that do not refer to the task."""
+    Braces are often a template for the program itself. They are therefore plain text in a standalone container, and in
+    a Compose file's variables that refer to none of `.Service`, `.Node` and `.Task`."""
     spec = task.spec.container
     if task.slot_volumes:
         own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
@@ -71,9 +74,7 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     expand = _expander(task, node)
 
     def variable(number: int, text: str) -> str:
-        if PROJECT_LABEL in spec.labels and not re.search(r"[\s({$]\.(Service|Node|Task)\b", text):
-            return text
-        return expand(("env", number), text)
+        return expand(("env", number), text) if _is_template(text, spec.labels) else text
 
     return replace(
         spec,
@@ -81,6 +82,12 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
         env=tuple(variable(n, text) for n, text in enumerate(spec.env)),
         mounts=tuple(_expand_mount(n, mount, expand) for n, mount in enumerate(spec.mounts)),
     )
+
+
+def _is_template(variable: str, labels: Mapping[str, str]) -> bool:
+    if PROJECT_LABEL in labels:
+        return bool(_NAMES_TASK.search(variable))
+    return STACK_LABEL not in labels or bool(_NAMES_TASK.search(variable) or _ESCAPED_BRACES.search(variable))
 
 
 def problems(spec: ServiceSpec) -> Sequence[str]:

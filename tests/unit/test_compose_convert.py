@@ -704,7 +704,8 @@ def test_a_template_that_no_node_can_carry_out_is_refused_at_its_line(stack, tmp
     text = "services:\n  w:\n    image: x\n    environment: {T: '%s'}\n"
     assert stack(text % '{{.Node.Hostname}} {{"{{"}}.Message}}').services
     with pytest.raises(ComposeErrors, match=r"compose.yml:4:.*Message.*write literal braces"):
-        stack(text % "{{.Message}}")
+        stack(text % "{{.Task.Slot}} {{.Message}}")
+    assert stack(text % "{{.Message}}").services
     project = load_project([tmp_path / "compose.yml"], environ={}, project_name="p")
     assert convert_stack(project, "p", one_machine=True).services, "to docker compose they are text"
 

@@ -115,6 +115,14 @@ def test_payloads() -> None:
         payload(b"x", Driver(name="jinja"))
 
 
+def test_a_stacks_variables_are_text_unless_they_name_the_task_or_escape_braces():
+    text = ("NOTIFY={{range .}}{{.Message}}{{end}}", "SALT=a{{b")
+    one = task(
+        env=(*text, "SLOT={{.Task.Slot}}", 'OLD={{"{{"}}x'), labels={"com.docker.stack.namespace": "s"}
+    )
+    assert expand_container(one, NODE).env == (*text, "SLOT=2", "OLD={{x")
+
+
 def test_a_projects_variables_may_be_templates_for_its_own_programs():
     own = "NOTIFY={{range .}}{{.Message}}{{end}}"
     one = task(env=(own, "SLOT={{ .Task.Slot }}"), labels={"com.docker.compose.project": "p"})
