@@ -69,22 +69,32 @@ class ImageRelay:
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:
-    """The nodes that may have an image, the likeliest first: the leader, where images are built; those where
-    tasks of the same services run; the other managers, which may have led before. Pure."""
+    """Return the nodes that may have an image, likeliest first: the leader, where images are built; nodes that run it
+    for the same services; nodes that ran it before; and the other managers, which may have been leaders. Pure."""
     tasks = [*view.tasks_of_node(node_id), *_coming(view, node_id)]
     needing = [task for task in tasks if reference in images_of(task)]
     if not needing:
         raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")
-    users: dict[str, None] = {}
+    users: set[str] = set()
+    former: set[str] = set()
     for service_id in dict.fromkeys(task.service_id for task in needing if task.service_id):
         for task in view.tasks_of_service(service_id):
-            if TaskState.READY <= task.status.state <= TaskState.RUNNING and reference in images_of(task):
-                users[task.node_id] = None
+            if reference not in images_of(task):
+                continue
+            if TaskState.READY <= task.status.state <= TaskState.RUNNING:
+                users.add(task.node_id)
+            elif task.status.image_id or task.status.started_at:
+                former.add(task.node_id)
     managers = sorted(
         (node for node in view.nodes() if node.manager_status is not None),
         key=lambda node: (node.manager_status is None or not node.manager_status.leader, node.id),
     )
-    order = [*(node.id for node in managers[:1]), *sorted(users), *(node.id for node in managers[1:])]
+    order = [
+        *(node.id for node in managers[:1]),
+        *sorted(users),
+        *sorted(former),
+        *(node.id for node in managers[1:]),
+    ]
     able = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]
     return able[:MOST_ASKED]
 

@@ -48,6 +48,13 @@ def test_the_leader_first_then_who_runs_it_then_other_managers() -> None:
     assert holders(rounds.view, DATA, "asker") == ["m2", "a", "b", "m1"]
 
 
+def test_a_node_that_ran_the_image_before_is_asked_too() -> None:
+    rounds = cluster(manager("m1", leader=True), a=TaskState.RUNNING)
+    (ended,) = tasks_of(WEB, 1, first=9, state=TaskState.SHUTDOWN, node_id="idle")
+    rounds.put(replace(ended, status=replace(ended.status, started_at=1.0)))
+    assert holders(rounds.view, IMAGE, "asker") == ["m1", "a", "idle"]
+
+
 def test_nodes_that_are_down_are_not_asked() -> None:
     rounds = cluster(manager("m1", leader=True, state=NodeState.DOWN), a=TaskState.RUNNING)
     rounds.put(node("a", state=NodeState.DOWN))
