@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from compose.convert import StackSpecs, convert_stack
-from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in
+from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in, with_retries
 from compose.project import Project
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
@@ -48,6 +48,7 @@ def request_of(specs: StackSpecs, *, prune: bool = False, resolve_image: str = "
         configs=specs.configs,
         prune=prune,
         resolve_image=resolve_image,
+        built_images=tuple(tagged(each.image) for each in specs.builds),
     )
 
 
@@ -61,7 +62,7 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         if name not in there
     ]
     try:
-        await managers.deploy(replace(request, dry_run=True, resolve_image="never"))
+        await managers.deploy(replace(request, dry_run=True, resolve_image="never", built_images=()))
     except Invalid as error:
         raise Invalid("\n".join((str(error), *problems))) from None
     if problems:
@@ -82,16 +83,20 @@ Planner = Callable[[StackSpecs, StackState, bool, Versions], Awaitable[StackPlan
 
 
 async def planned(
-    managers: Managers, specs: StackSpecs, prune: bool, planner: Planner | None = None
+    managers: Managers,
+    specs: StackSpecs,
+    prune: bool,
+    planner: Planner | None = None,
+    request: DeployRequest | None = None,
 ) -> Planned:
-    """Plan what the deploy would change. Raises Invalid for a dependency cycle."""
+    """Plan what the deploy would change, from a dry run of `request` (by default that of a plain deploy). Images are
+    resolved as the deploy resolves them. Raises Invalid for a dependency cycle."""
+    request = request or request_of(specs)
     versions: Versions = {}
-    warnings: tuple[str, ...] = ()
-    refused = ""
+    answer, refused = DeployResponse(), ""
     try:
-        request = request_of(specs, resolve_image="never")
-        answer = await managers.deploy(replace(request, dry_run=True))
-        versions, warnings = versions_in(request, answer), answer.warnings
+        answer = await managers.deploy(replace(request, prune=False, dry_run=True))
+        versions = versions_in(request, answer)
     except PyswarmError as error:
         refused = str(error)
     current = StackState(
@@ -101,8 +106,13 @@ async def planned(
         secrets=await managers.secrets(),
         configs=await managers.configs(),
     )
-    given = specs, current, prune, versions
-    return Planned(await planner(*given) if planner else plan_stack(*given), warnings, refused)
+    services = {each.name: each for each in answer.actions if each.kind == "service"}
+    images = {name: each.image for name, each in services.items() if each.image}
+    pinned = (with_container(s, image=images.get(s.name, s.task.container.image)) for s in specs.services)
+    given = replace(specs, services=tuple(pinned)), current, prune, versions
+    plan = await planner(*given) if planner else plan_stack(*given)
+    retried = {name for name, each in services.items() if each.retry}
+    return Planned(with_retries(plan, retried), answer.warnings, refused)
 
 
 async def waited_for(managers: Managers, request: DeployRequest, answer: DeployResponse) -> tuple[str, ...]:

@@ -6,7 +6,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
@@ -161,6 +161,24 @@ def plan_stack(
         edges=tuple(sorted((_label(a), _label(b)) for a, b in graph.edges)),
         changes=tuple(change for wave in kept for change in wave),
     )
+
+
+def with_retries(plan: StackPlan, services: Collection[str]) -> StackPlan:
+    """Mark the unchanged `services` as updated, because the deploy would retry their failed tasks."""
+
+    def marked(change: Change) -> Change:
+        retried = change.kind == "service" and change.name in services
+        return replace(change, action="update", reason="its failed tasks are retried") if retried else change
+
+    waves = tuple(tuple(map(marked, wave)) for wave in plan.waves)
+    return replace(plan, waves=waves, changes=tuple(map(marked, plan.changes)))
+
+
+def summary(stack: str, counts: Mapping[str, int]) -> str:
+    """Summarize the number of changes per action in one line, such as `shop: 1 to update, 9 unchanged`."""
+    changes = [f"{count} to {action}" for action, count in counts.items() if count and action != "unchanged"]
+    unchanged = f", {counts['unchanged']} unchanged" if counts.get("unchanged") else ""
+    return f"{stack}: {', '.join(changes) or 'nothing to do'}{unchanged}"
 
 
 def versions_in(request: DeployRequest, answer: DeployResponse) -> Versions:
@@ -482,11 +500,7 @@ def render_text(plan: StackPlan, *, unchanged: bool = False) -> str:
         lines.append(f"{_SIGNS[change.action]} {change.kind} {change.name}{reason}")
         for item in change.fields:
             lines.append(f"    {item.path}: {_text(item.old)} -> {_text(item.new)}")
-    counts = plan.counts()
-    said = [f"{count} to {action}" for action, count in counts.items() if count and action != "unchanged"]
-    same = counts["unchanged"]
-    summary = ", ".join(said) if said else "nothing to do"
-    lines.append(f"{plan.stack}: {summary}" + (f", {same} unchanged" if same else ""))
+    lines.append(summary(plan.stack, dict(plan.counts().items())))
     return "\n".join(lines) + "\n"
 
 

@@ -302,6 +302,8 @@ class UpdateStatus(Message):
 class JobStatus(Message):
     iteration: int = 0
     last_execution: float = 0.0
+    scheduled_since: float = 0.0
+    """When the schedule was changed, if that was after the last run. Earlier times are not caught up."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -764,11 +766,13 @@ class Member(Message):
     """Without prefix length."""
     mac_address: str
     healthy: bool
-    """Whether it is RUNNING, healthy and not shutting down. Only then does it get connections and appear in DNS."""
+    """Whether it is RUNNING, healthy and not shutting down. Only then does it get load-balanced connections."""
     names: tuple[str, ...] = ()
     """Names that resolve only to this address: the task's name and its hostname."""
     address6: str = ""
     """On a dual-stack network, the IPv6 address of the same interface."""
+    starting: bool = False
+    """Not healthy yet: it gets no load-balanced connections, but its own names resolve."""
     lost: bool = False
     """Whether its node is down, in which case connections to it are reset."""
     stack: str = ""

@@ -33,13 +33,14 @@ from pyswarm.api import DeployRequest
 from pyswarm.api.node_commands import BuildImage, build_secret
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.specs import STACK_LABEL
 from pyswarm.validation.stacks import action_line, check_name
 
 if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs
     from compose.deployment import Planned
+    from compose.project import Project
     from pyswarm.client import Client
 
 STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
@@ -114,16 +115,58 @@ compose_options = option_set(
 """The options that select what to deploy."""
 
 
-def specs_of(name: str, sources: Sources) -> StackSpecs:
-    """Load the stack's specs and print any warnings. Raises Invalid with all errors found."""
+image_options = option_set(
+    click.option(
+        "--resolve-image",
+        type=click.Choice(("always", "changed", "never")),
+        default="always",
+        help="Query the registry to resolve image digest.",
+    ),
+    click.option(
+        "--with-registry-auth", is_flag=True, help="Send registry authentication details to the agents."
+    ),
+)
+"""The options that decide which images a deploy uses."""
+
+
+def load(name: str, sources: Sources) -> tuple[Project, StackSpecs]:
+    """Load the project and the stack's specs, and print any warnings. Raises Invalid with all errors found."""
     from compose import deployment
 
     check_name(name)
     project = sources.project(use=lambda project: deployment.specs_of(project, name))
+    if not sources.files and project.files:
+        warn(f"Using {project.files[0]}")
     with explained():
         specs = deployment.specs_of(project, name)
     show_warnings(warnings_of(project, specs, sources.strict))
-    return specs
+    _warn_of_bound_files(project, specs)
+    return project, specs
+
+
+def _warn_of_bound_files(project: Project, specs: StackSpecs) -> None:
+    """Point out bind mounts of single project files: their content is not in the spec, so a deploy misses changes."""
+    for service in specs.services:
+        for source in (Path(each.source) for each in service.task.container.mounts if each.type == "bind"):
+            if source.is_relative_to(project.directory) and source.is_file():
+                warn(
+                    f"warning: {service.name} binds the file {source}: a deploy does not notice when it changes. "
+                    "Declare it under `configs:` to send it to every node and update the service with it"
+                )
+
+
+async def _refuse_foreign_file(client: Client, project: Project, specs: StackSpecs) -> None:
+    """Refuse a file that was found in a parent directory, if it lacks services that the stack has. It probably belongs
+    to another project."""
+    found = Path(project.files[0]).absolute()
+    if found.parent not in Path.cwd().parents:
+        return
+    deployed = {each.spec.name for each in await client.services([("label", f"{STACK_LABEL}={specs.stack}")])}
+    if missing := sorted(deployed - {each.name for each in specs.services}):
+        raise Invalid(
+            f"{found} was found in a parent directory, and does not define {', '.join(missing)} of the stack "
+            f"{specs.stack}. Name the stack's Compose file with -c"
+        )
 
 
 # ------------------------------------------------------------------------------------------- deploy
@@ -139,16 +182,8 @@ def specs_of(name: str, sources: Sources) -> StackSpecs:
 )
 @click.option("--prune", is_flag=True, help="Prune services that are no longer referenced.")
 @click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
-@click.option(
-    "--resolve-image",
-    type=click.Choice(("always", "changed", "never")),
-    default="always",
-    help="Query the registry to resolve image digest.",
-)
+@image_options
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
-@click.option(
-    "--with-registry-auth", is_flag=True, help="Send registry authentication details to the agents."
-)
 @click.option("--no-build", is_flag=True, help="Do not build the images of services with `build`.")
 @stack_argument
 def deploy(
@@ -163,34 +198,46 @@ def deploy(
     """Deploy a new stack or update an existing stack, atomically."""
     from compose import deployment
 
-    specs = specs_of(name, Sources.of(options))
-    request = deployment.request_of(specs, prune=prune, resolve_image=resolve_image)
-    if with_registry_auth:
-        from cli.commands.service_edit import with_auth
-
-        request = replace(request, services=tuple(map(with_auth, request.services)))
+    sources = Sources.of(options)
+    project, specs = load(name, sources)
+    if no_build:
+        specs = replace(specs, builds=())
+    request = _request(specs, prune, resolve_image, with_registry_auth)
 
     async def work(client: Client) -> None:
+        if not sources.files:
+            await _refuse_foreign_file(client, project, specs)
         if dry_run:
-            found = await _show_plan(client, specs, prune, "text", False)
+            found = await _show_plan(client, specs, request, "text", False)
             if found.refused:
                 click.get_current_context().exit(1)
         await deployment.check(client, request, specs.external_volumes)
         if dry_run:
             return
-        if not options.get("quiet"):
-            warn(await _summary(client, specs, prune))
-        if not no_build:
-            await build_all(client, specs.builds)
+        await build_all(client, specs.builds)
         await _deploy(client, request, options)
 
     current_app().run(work)
 
 
+def _request(specs: StackSpecs, prune: bool, resolve_image: str, with_registry_auth: bool) -> DeployRequest:
+    from compose.deployment import request_of
+
+    request = request_of(specs, prune=prune, resolve_image=resolve_image)
+    if with_registry_auth:
+        from cli.commands.service_edit import with_auth
+
+        request = replace(request, services=tuple(map(with_auth, request.services)))
+    return request
+
+
 async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
     from compose.deployment import waited_for
+    from compose.plan import summary
 
     answer = await client.deploy(request)
+    if not options.get("quiet"):
+        warn(summary(request.stack, Counter(each.action for each in answer.actions)))
     for text in answer.warnings:
         warn(f"warning: {text}")
     for line in filter(None, map(action_line, answer.actions)):
@@ -277,26 +324,45 @@ def _verbose() -> bool:
 )
 @click.option("--unchanged", is_flag=True, help="Also show unchanged objects.")
 @click.option("--detailed-exitcode", is_flag=True, help="Exit with 3 if there are changes.")
+@image_options
+@click.option(
+    "--build", is_flag=True, help="Build the images first, so that changed sources show in the plan."
+)
 @stack_argument
 def plan(
     name: str, prune: bool, format: str, unchanged: bool, detailed_exitcode: bool, **options: Any
 ) -> None:
     """Show what a deploy would change, field by field, without changing anything."""
-    specs = specs_of(name, Sources.of(options))
+    _, specs = load(name, Sources.of(options))
+    request = _request(specs, prune, options["resolve_image"], options["with_registry_auth"])
 
     async def work(client: Client) -> bool:
-        return (await _show_plan(client, specs, prune, format, unchanged)).plan.empty
+        if options["build"]:
+            await build_all(client, specs.builds)
+        unbuilt = replace(specs, builds=()) if options["build"] else specs
+        return (await _show_plan(client, unbuilt, request, format, unchanged)).plan.empty
 
     empty = current_app().run(work)
     if detailed_exitcode and not empty:
         click.get_current_context().exit(3)
 
 
-async def _show_plan(client: Client, specs: StackSpecs, prune: bool, format: str, unchanged: bool) -> Planned:
+async def _show_plan(
+    client: Client, specs: StackSpecs, request: DeployRequest, format: str, unchanged: bool
+) -> Planned:
     """Print the plan and the managers' warnings, and return both."""
     from compose import plan as planning
+    from compose.deployment import planned
 
-    found = await _planned(client, specs, prune)
+    found = await planned(client, specs, request.prune, request=request)
+    if found.refused:
+        warn(f"warning: a deploy would be refused: {found.refused}")
+    if specs.builds:
+        images = ", ".join(sorted({each.image for each in specs.builds}))
+        warn(
+            f"note: a deploy first builds {images}. This plan uses the last build; `pyswarm stack plan --build` "
+            "includes changes to the sources"
+        )
     for warning in found.warnings:
         warn(f"warning: {warning}")
     render = {"json": planning.render_json, "dot": planning.render_dot, "graph": planning.render_graph}
@@ -306,23 +372,6 @@ async def _show_plan(client: Client, specs: StackSpecs, prune: bool, format: str
         else planning.render_text(found.plan, unchanged=unchanged)
     )
     click.echo(text.rstrip("\n"))
-    return found
-
-
-async def _summary(client: Client, specs: StackSpecs, prune: bool) -> str:
-    """Return a one-line summary of the plan, such as `shop: 3 to create`."""
-    from compose.plan import render_text
-
-    return render_text((await _planned(client, specs, prune)).plan).rstrip("\n").rpartition("\n")[2]
-
-
-async def _planned(client: Client, specs: StackSpecs, prune: bool) -> Planned:
-    """Plan the deploy, and warn if the managers would refuse it. Raises Invalid for a dependency cycle."""
-    from compose.deployment import planned
-
-    found = await planned(client, specs, prune)
-    if found.refused:
-        warn(f"warning: a deploy would be refused: {found.refused}")
     return found
 
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from manager.allocator import check_ports
 from manager.control import query
+from manager.orchestrator.jobs_state import busy
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound
@@ -160,18 +161,20 @@ def changed_service(tx: Transaction, service: Service, spec: ServiceSpec, *, for
 
 
 def _respecified(
-    tx: Transaction, service: Service, spec: ServiceSpec, update: UpdateStatus | None = None
+    tx: Transaction, service: Service, spec: ServiceSpec, rollback: UpdateStatus | None = None
 ) -> Service:
-    """The service with another spec, and the present one as its way back."""
+    """Give the service a new spec. The current spec becomes the rollback target, unless its own update never
+    completed: the target stays the last spec that worked. A rollback swaps the two specs."""
     changed = replace(
         service,
         spec=spec,
         spec_version=service.spec_version + 1,
-        previous_spec=service.spec,
-        previous_spec_version=service.spec_version,
-        update_status=update,
-        job_status=_next_run(service, tx.now),
+        update_status=rollback,
+        job_status=_next_run(tx, service, spec),
     )
+    unfinished = service.update_status is not None and service.update_status.state in ("updating", "paused")
+    if rollback is not None or not unfinished or service.previous_spec is None:
+        changed = replace(changed, previous_spec=service.spec, previous_spec_version=service.spec_version)
     tx.put(changed)
     return changed
 
@@ -193,12 +196,25 @@ def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
     return with_login(spec, replace(service, spec=service.previous_spec))
 
 
-def _next_run(service: Service, now: float) -> JobStatus | None:
-    """An updated job runs again: its next iteration. One with a schedule waits for its time."""
-    job = service.job_status
-    if job is None or service.spec.cron is not None:
-        return job
-    return JobStatus(iteration=job.iteration + 1, last_execution=now)
+def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus | None:
+    """Return a job's status under its new spec. An updated job runs again. A scheduled one runs now only if the update
+    is forced, and a changed schedule applies only to times after the change."""
+    job, before, after = service.job_status, service.spec.cron, spec.cron
+    if job is None:
+        return None
+    next_run = JobStatus(iteration=job.iteration + 1, last_execution=tx.now)
+    if after is None:
+        return next_run if before is None else job
+    if spec.task.force_update > service.spec.task.force_update:
+        if after.concurrency == "forbid" and busy(tx.view.tasks_of_service(service.id)):
+            raise Conflict(
+                f"service {spec.name}: the job is still running and its concurrency is `forbid`: try again when "
+                "the run has finished"
+            )
+        return next_run
+    if before is None or (before.schedule, before.time_zone) != (after.schedule, after.time_zone):
+        return replace(job, scheduled_since=tx.now)
+    return job
 
 
 def rollback_service(tx: Transaction, service: Service) -> Service:

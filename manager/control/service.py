@@ -355,13 +355,26 @@ class Control:
         return Empty()
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
-        services, warnings = await self._pinned(peer, request.services, request.resolve_image, keep=True)
+        services, warnings = await self._pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
         deploy = self._as(peer, lambda tx: self._deploy(tx, request, peer))
         response = await self._when_free(partial(_tried, deploy) if request.dry_run else deploy)
         return replace(
             response, warnings=(*warnings, *response.warnings), revision=self._controller.state.revision
         )
+
+    async def _pinned_for_deploy(
+        self, peer: Peer, request: DeployRequest
+    ) -> tuple[list[ServiceSpec], list[str]]:
+        """Pin the stack's images. One that was just built is always pinned, or other nodes would ask a registry."""
+        if request.resolve_image == "always":
+            return await self._pinned(peer, request.services, "always", keep=True)
+        built = [spec for spec in request.services if spec.task.container.image in request.built_images]
+        pinned, warnings = await self._pinned(peer, built, "always", keep=True)
+        by_name = {spec.name: spec for spec in pinned}
+        specs = [by_name.get(spec.name, spec) for spec in request.services]
+        specs, more = await self._pinned(peer, specs, request.resolve_image, keep=True)
+        return specs, [*warnings, *more]
 
     def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         self._access(tx.view, peer).judge_stack(tx.view, request)

@@ -11,6 +11,7 @@ from manager.control import query
 from manager.control.data_warnings import data_warnings
 from manager.control.desired import StillThere, changed_service, check_free, new_service, update_labels
 from manager.control.removal import users_of
+from manager.control.retry import retry_failed
 from manager.control.sockets import notes_on_sockets
 from manager.control.volumes import declared_anew, notes_on_volumes
 from manager.orchestrator.config_gc import base_name, versions
@@ -292,13 +293,15 @@ def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> Servic
 
 
 def _deploy_service(tx: Transaction, spec: ServiceSpec) -> DeployAction:
+    done = DeployAction(kind="service", name=spec.name, image=spec.task.container.image)
     found = tx.view.by_name(Service, spec.name)
     if found is None:
-        return DeployAction(kind="service", name=spec.name, id=new_service(tx, spec).id)
+        return replace(done, id=new_service(tx, spec).id)
     spec = replace(spec, task=replace(spec.task, force_update=found.spec.task.force_update))
-    changed = changed_service(tx, found, spec)
-    action = "unchanged" if changed is found else "update"
-    return DeployAction(kind="service", name=spec.name, id=found.id, action=action)
+    if changed_service(tx, found, spec) is not found:
+        return replace(done, id=found.id, action="update")
+    retry = retry_failed(tx, found)
+    return replace(done, id=found.id, action="update" if retry else "unchanged", retry=retry)
 
 
 def _of_stack(view: View, kind: Kind, stack: str) -> list[Object]:

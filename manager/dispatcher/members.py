@@ -26,7 +26,7 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.tasks import holds_resources
+from pyswarm.status.tasks import holds_resources, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
 
@@ -71,6 +71,7 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
         address6=address6,
         mac_address=attachment.mac_address,
         healthy=healthy(task) and not down,
+        starting=wanted(task) and task.status.state < TaskState.RUNNING and not down,
         names=() if network is not None and network.spec.ingress else _member_names(task, node, attachment),
         lost=down and not node.status.answers,
         stack="" if task.service_id else stack_of(task),

@@ -48,11 +48,16 @@ def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) 
     """Let the jobs that ran last in the future have run now, once the clock has told the same time for a while."""
     for service in view.services():
         job = service.job_status
-        if job is None or job.last_execution <= now:
+        if job is None or max(job.last_execution, job.scheduled_since) <= now:
             continue
         settled = (now if service.id in changed else service.meta.updated_at) + SETTLED
         if settled <= now:
-            plan.put(replace(service, job_status=replace(job, last_execution=now)))
+            job = replace(
+                job,
+                last_execution=min(job.last_execution, now),
+                scheduled_since=min(job.scheduled_since, now),
+            )
+            plan.put(replace(service, job_status=job))
         else:
             plan.wake_at(_KEY, settled)
 

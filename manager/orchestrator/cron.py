@@ -52,8 +52,8 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
         schedule = parse(cron.schedule, cron.time_zone)
     except Invalid:
         return  # the control API refuses it; one that came in otherwise never runs
-    last = service.job_status.last_execution if service.job_status is not None else 0.0
-    last = last or service.meta.created_at or now
+    job = service.job_status or JobStatus()
+    last = max(job.last_execution, job.scheduled_since) or service.meta.created_at or now
     due = schedule.latest_until(last, now)
     if due is not None and _may_start(view, service, cron, due, now):
         status = JobStatus(iteration=iteration_of(service) + 1, last_execution=due)

@@ -218,6 +218,8 @@ class DeployRequest(Message):
     """Validate the request and report what would change, without changing anything."""
     resolve_image: str = "always"
     """When to pin images to their digests: always, changed or never."""
+    built_images: tuple[str, ...] = ()
+    """The images that were built for this deploy. They are pinned whatever `resolve_image` says."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -226,6 +228,10 @@ class DeployAction(Message):
     name: str
     id: str = ""
     action: Literal["create", "update", "unchanged", "remove"] = "create"
+    image: str = ""
+    """For a service: its image as the deploy pinned it."""
+    retry: bool = False
+    """For a service: its spec is unchanged, and the deploy retries its failed tasks."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

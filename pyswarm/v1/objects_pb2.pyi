@@ -1089,12 +1089,14 @@ class UpdateStatus(_message.Message):
     def __init__(self, state: _Optional[str] = ..., started_at: _Optional[float] = ..., completed_at: _Optional[float] = ..., message: _Optional[str] = ..., progressed_at: _Optional[float] = ..., next_at: _Optional[float] = ..., total: _Optional[int] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., stop_first: _Optional[_Union[Reason, _Mapping]] = ..., rollback_reason: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
 
 class JobStatus(_message.Message):
-    __slots__ = ("iteration", "last_execution")
+    __slots__ = ("iteration", "last_execution", "scheduled_since")
     ITERATION_FIELD_NUMBER: _ClassVar[int]
     LAST_EXECUTION_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULED_SINCE_FIELD_NUMBER: _ClassVar[int]
     iteration: int
     last_execution: float
-    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ...) -> None: ...
+    scheduled_since: float
+    def __init__(self, iteration: _Optional[int] = ..., last_execution: _Optional[float] = ..., scheduled_since: _Optional[float] = ...) -> None: ...
 
 class AutoscaleStatus(_message.Message):
     __slots__ = ("at", "replicas", "desired")
@@ -1522,7 +1524,7 @@ class ContainerStats(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., timestamp: _Optional[float] = ..., cpu_nanos: _Optional[int] = ..., memory: _Optional[int] = ..., memory_limit: _Optional[int] = ..., pids: _Optional[int] = ..., network_rx: _Optional[int] = ..., network_tx: _Optional[int] = ..., block_read: _Optional[int] = ..., block_write: _Optional[int] = ..., memory_cache: _Optional[int] = ..., memory_rss: _Optional[int] = ..., probes: _Optional[int] = ..., failed_probes: _Optional[int] = ...) -> None: ...
 
 class Member(_message.Message):
-    __slots__ = ("task_id", "service_id", "node_id", "node_addr", "address", "mac_address", "healthy", "names", "address6", "lost", "stack")
+    __slots__ = ("task_id", "service_id", "node_id", "node_addr", "address", "mac_address", "healthy", "names", "address6", "starting", "lost", "stack")
     TASK_ID_FIELD_NUMBER: _ClassVar[int]
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1532,6 +1534,7 @@ class Member(_message.Message):
     HEALTHY_FIELD_NUMBER: _ClassVar[int]
     NAMES_FIELD_NUMBER: _ClassVar[int]
     ADDRESS6_FIELD_NUMBER: _ClassVar[int]
+    STARTING_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
     STACK_FIELD_NUMBER: _ClassVar[int]
     task_id: str
@@ -1543,9 +1546,10 @@ class Member(_message.Message):
     healthy: bool
     names: _containers.RepeatedScalarFieldContainer[str]
     address6: str
+    starting: bool
     lost: bool
     stack: str
-    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
+    def __init__(self, task_id: _Optional[str] = ..., service_id: _Optional[str] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., address: _Optional[str] = ..., mac_address: _Optional[str] = ..., healthy: _Optional[bool] = ..., names: _Optional[_Iterable[str]] = ..., address6: _Optional[str] = ..., starting: _Optional[bool] = ..., lost: _Optional[bool] = ..., stack: _Optional[str] = ...) -> None: ...
 
 class ServiceEntry(_message.Message):
     __slots__ = ("service_id", "name", "mode", "vip", "names", "vip6", "stack")

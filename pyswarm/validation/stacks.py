@@ -20,5 +20,7 @@ def action_line(action: DeployAction) -> str:
     changed."""
     if action.action == "unchanged":
         return ""
+    if action.retry:
+        return f"Retrying the failed tasks of {action.kind} {action.name}"
     suffix = f" (id: {action.id})" if action.action == "update" else ""
     return f"{_DONE[action.action]} {action.kind} {action.name}{suffix}"

@@ -13,6 +13,7 @@ from functools import partial
 
 from manager.allocator import Allocator
 from manager.control.desired import create_service, rollback_service, update_service
+from manager.control.retry import retry_failed
 from manager.control.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
 from manager.orchestrator import TaskUse, reconcilers
@@ -315,6 +316,11 @@ class Stage:
     def do_update(self, names: list[str], said: Mapping[str, str]) -> None:
         service = self._service(names[0])
         self._change(lambda tx: update_service(tx, service, changed(service.spec, said)))
+
+    def do_redeploy(self, names: list[str], said: Mapping[str, str]) -> None:
+        """The same spec is deployed again."""
+        service = self._service(names[0])
+        self._change(lambda tx: retry_failed(tx, service))
 
     def do_force(self, names: list[str], said: Mapping[str, str]) -> None:
         service = self._service(names[0])

@@ -151,6 +151,7 @@ def test_members_of_a_network_are_those_of_all_nodes() -> None:
         address="10.1.0.5",
         mac_address="02:42:0a:01:00:05",
         healthy=False,
+        starting=True,
         names=(f"db.1.{far.id}", "db.1", far.id[:12]),
     )
     assert "apphost" in member(told, "net", task).names

@@ -403,6 +403,18 @@ def test_resolv_conf_in_the_hosts_namespace() -> None:
     assert resolv_conf.host_resolv_file(spec, host) == "nameserver 1.1.1.1\noptions rotate\n"
 
 
+def test_a_starting_task_has_its_own_names_but_gets_no_balanced_traffic() -> None:
+    old = replace(LOCAL, names=("web.1.t1", "web.1"))
+    successor = replace(REMOTE, healthy=False, starting=True, names=("web.1.t2", "web.1"))
+    second = replace(member("t3", "10.0.1.12"), healthy=False, starting=True, names=("web.2",))
+    stopping = member("t4", "10.0.1.13", healthy=False)
+    names = service_names.zone(table(old, successor, second, stopping, services=(WEB,))).names
+    assert names["web.2"] == ("10.0.1.12",)
+    assert names["web.1.t2"] == ("10.0.1.11",)
+    assert names["web.1"] == names["tasks.web"] == ("10.0.1.10",)
+    assert "web.t4" not in names
+
+
 def test_zone() -> None:
     shared = ServiceEntry(service_id="db", name="db", mode="dnsrr", names=("db", "WWW"))
     gone = ServiceEntry(service_id="gone", name="gone", mode="dnsrr", names=("gone",))

@@ -38,20 +38,24 @@ def zone(table: NetworkTable) -> Zone:
         for part in dict.fromkeys(("", stack)):
             stacks.setdefault(part, {}).setdefault(name, {}).update(dict.fromkeys(addresses))
 
-    for member in by_address(table.members):
-        if not member.healthy:
-            continue
-        healthy.setdefault(member.service_id, []).append(member.address)
-        for name in member.names:
-            add(member.stack, name.lower(), [member.address])
+    members = [each for each in by_address(table.members) if each.healthy or each.starting]
+    served = {(each.stack, name.lower()) for each in members if each.healthy for name in each.names}
+    for member in members:
+        if member.healthy:
+            healthy.setdefault(member.service_id, []).append(member.address)
+        # Members of a clustered database become healthy only after they have found each other by name. A name that
+        # a starting task shares with a healthy one, such as its slot's, stays with the healthy one.
+        for name in map(str.lower, member.names):
+            if member.healthy or (member.stack, name) not in served:
+                add(member.stack, name, [member.address])
         if member.names:
             reverse[member.address] = member.names[0]
     for entry in sorted(table.services, key=lambda entry: entry.service_id):
-        members = healthy.get(entry.service_id, [])
+        addresses = healthy.get(entry.service_id, [])
         vips = vips_of(entry)
         for name in _service_names(entry):
-            add(entry.stack, name, vips if entry.mode == "vip" and vips else members)
-            add(entry.stack, f"tasks.{name}", members)
+            add(entry.stack, name, vips if entry.mode == "vip" and vips else addresses)
+            add(entry.stack, f"tasks.{name}", addresses)
         if entry.names:
             reverse.update(dict.fromkeys(vips, entry.name))
     names = {

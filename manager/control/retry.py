@@ -1,0 +1,77 @@
+"""Retries what has failed when a service is deployed again with an unchanged spec. Pure.
+
+A pipeline that is run again expects another attempt: the cause of a failed migration may be gone by now. Only failed
+slots get a new task. Running and completed tasks are left alone.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.orchestrator.slots import ServiceContext, Slot, completed, create, group, release
+from manager.orchestrator.tasks import paused
+from manager.planner import Transaction
+from pyswarm.objects import Service, TaskState, UpdateStatus
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_update_reason
+from pyswarm.status.tasks import WENT_WRONG, held_up, is_global, is_job, of_service, updating
+from pyswarm.validation.constraints import takes_new_tasks
+
+
+def retry_failed(tx: Transaction, service: Service) -> bool:
+    """Give each failed slot a new task with fresh restart counters, and resume an update that a failure has paused.
+
+    Returns whether there was anything to retry. A scheduled job waits for its next run instead.
+    """
+    if service.spec.cron is not None or service.spec.stopped or updating(service) or held_up(service):
+        return False
+    context = ServiceContext(tx.view, service, tx.now)
+    slots = list(group(of_service(service, tx.view.tasks_of_service(service.id))).values())
+    failed = [slot for slot in slots if _has_failed(context, slot)]
+    resumes = paused(service)
+    for slot in failed[: _room(service, slots, failed)]:
+        for waiting in filter(context.clean, slot.live):
+            context.say(slot, waiting, TaskState.SHUTDOWN)
+        create(context, slot, "replacing" if slot.runs else "filling" if resumes else "")
+        release(context, slot)
+    for task in context.puts.values():
+        tx.put(task)
+    if resumes:
+        tx.put(replace(service, update_status=_restarted(service, tx.now)))
+    return resumes or bool(context.puts)
+
+
+def _has_failed(context: ServiceContext, slot: Slot) -> bool:
+    """Return whether the slot's last task of the current spec failed, and no successor is past its restart delay."""
+    service = context.service
+    if is_job(service) and completed(slot):
+        return False
+    node = context.view.node(slot.node_id)
+    if is_global(service) and (node is None or not takes_new_tasks(node, service)):
+        return False
+    if current := [task for task in slot.live if context.clean(task)]:
+        return all(task.backoff and task.not_before > context.now for task in current)
+    newest = slot.newest
+    return newest is not None and context.clean(newest) and newest.status.state in WENT_WRONG
+
+
+def _room(service: Service, slots: list[Slot], failed: list[Slot]) -> int:
+    """Return how many of the failed slots may start now; a replicated job is limited by `max_concurrent`."""
+    mode = service.spec.mode
+    if mode.kind != "replicated-job" or not mode.max_concurrent:
+        return len(failed)
+    retried = {slot.key for slot in failed}
+    return max(0, mode.max_concurrent - sum(bool(slot.live) for slot in slots if slot.key not in retried))
+
+
+def _restarted(service: Service, now: float) -> UpdateStatus:
+    """Return the paused update's status as of a new start, so that earlier failures no longer count against it."""
+    assert service.update_status is not None
+    back = service.update_status.state == "rollback_paused"
+    status = replace(
+        service.update_status,
+        state="rollback_started" if back else "updating",
+        started_at=now,
+        progressed_at=now,
+    )
+    return with_update_reason(status, reason(Code.ROLLING_BACK if back else Code.UPDATING), None, now)

@@ -1,0 +1,88 @@
+"""`stack plan` and `stack deploy` look at the same inputs."""
+
+from __future__ import annotations
+
+import pytest
+
+from pyswarm.objects import Cluster, Node, TaskState, TaskStatus
+from tests.unit import docker_engine
+from tests.unit.cli_manager import CliManager
+
+OLD, NEW = (f"app:latest@sha256:{digit * 64}" for digit in "01")
+
+
+@pytest.fixture
+def swarm(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "run").mkdir()
+    objects = [Cluster(id="c" * 25), *(each for each in docker_engine.world(0.0) if isinstance(each, Node))]
+    with CliManager(tmp_path / "run", live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+        manager.played.answers["image.resolve"] = {"pinned": OLD, "created": 1.0}
+        yield manager
+
+
+def images(swarm):
+    return swarm.objects(lambda view: [each.spec.task.container.image for each in view.services()])
+
+
+def test_a_moved_tag_shows_in_the_plan(swarm, tmp_path):
+    (tmp_path / "compose.yml").write_text("services: {web: {image: app}}")
+    swarm("stack", "deploy", "-d", "shop")
+    swarm("stack", "plan", "--detailed-exitcode", "shop")
+    swarm.played.answers["image.resolve"] = {"pinned": NEW, "created": 2.0}
+    assert NEW in swarm("stack", "plan", "--detailed-exitcode", "shop", code=3).stdout
+    swarm("stack", "plan", "--detailed-exitcode", "--resolve-image", "changed", "shop")
+    assert "shop: 1 to update, 1 unchanged" in swarm("stack", "deploy", "-d", "shop").stderr
+
+
+@pytest.mark.parametrize("resolve", ["never", "changed"])
+def test_a_built_image_is_always_pinned(swarm, tmp_path, resolve):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/Dockerfile").write_text("FROM scratch\n")
+    (tmp_path / "compose.yml").write_text("services: {web: {image: app, build: app}}")
+    swarm.played.answers["image.build"] = {"id": "sha256:1"}
+    for image in (OLD, NEW):
+        swarm.played.answers["image.resolve"] = {"pinned": image, "created": 1.0}
+        swarm("stack", "deploy", "-d", "--resolve-image", resolve, "shop")
+        assert images(swarm) == [image]
+    assert "stack plan --build" in swarm("stack", "plan", "shop").stderr
+    swarm.played.asked.clear()
+    assert "stack plan --build" not in swarm("stack", "plan", "--build", "shop").stderr
+    assert swarm.played.asked[0][0] == "image.build"
+
+
+def test_a_retry_shows_in_the_plan_and_the_deploy(swarm, tmp_path):
+    (tmp_path / "compose.yml").write_text("services: {migrate: {image: app, restart: 'no'}}")
+    swarm("stack", "deploy", "-d", "shop")
+    task = swarm.wait_for(lambda view: next((each for each in view.tasks() if each.node_id), None))
+    swarm.report(task, TaskStatus(state=TaskState.FAILED, err="task: non-zero exit (1)"))
+    assert (
+        "its failed tasks are retried" in swarm("stack", "plan", "--detailed-exitcode", "shop", code=3).stdout
+    )
+    assert swarm.objects(lambda view: len(list(view.tasks()))) == 1
+    assert (
+        "Retrying the failed tasks of service shop_migrate" in swarm("stack", "deploy", "-d", "shop").stdout
+    )
+    assert swarm.objects(lambda view: len(list(view.tasks()))) == 2
+
+
+def test_a_bound_project_file_gets_a_warning(swarm, tmp_path):
+    (tmp_path / "proxy.conf").touch()
+    (tmp_path / "compose.yml").write_text(
+        "services: {web: {image: app, volumes: ['./proxy.conf:/etc/p.conf']}}"
+    )
+    assert "configs:" in swarm("stack", "plan", "shop").stderr
+
+
+def test_another_projects_file_in_a_parent_directory_is_refused(swarm, tmp_path, monkeypatch):
+    (tmp_path / "shop.yml").write_text("services: {web: {image: app}}")
+    (tmp_path / "compose.yml").write_text("services: {blog: {image: app}}")
+    swarm("stack", "deploy", "-d", "-c", "shop.yml", "shop")
+    monkeypatch.chdir(tmp_path / "run")
+    refused = swarm("stack", "deploy", "-d", "shop", code=1).stderr
+    assert (
+        f"{tmp_path / 'compose.yml'} was found in a parent directory, and does not define shop_web" in refused
+    )
+    assert len(images(swarm)) == 1
+    assert f"Using {tmp_path / 'compose.yml'}" in swarm("stack", "deploy", "-d", "blog").stderr
