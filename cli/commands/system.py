@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli import pruning
-from cli.app import App, connected, current_app, format_option, prune_filter_option
+from cli.app import App, connected, current_app, format_option, prune_filter_option, warn
 from cli.commands import image, network, task
 from cli.commands.image import DANGLING, UNUSED
 from cli.lazy import Entry, LazyGroup
@@ -73,6 +73,8 @@ async def df(client: Client, format: str, verbose: bool, node: str) -> None:
         return
     shown = [_row(title, [answer.get(kind) or {} for answer in answers]) for kind, title in KINDS]
     click.echo(formatted(shown, LAYOUT, format), nl=False)
+    if trashed := sum(answer["trash"]["size"] for answer in answers if "trash" in answer):
+        warn(f"The volume trash takes another {human.decimal_size(trashed)}: see `pyswarm volume trash`.")
 
 
 async def _details(

@@ -33,6 +33,7 @@ from pyswarm.objects import Volume
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
 from pyswarm.specs import Driver, VolumeSpec
+from pyswarm.status.data_loss import second_writer_warning
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -206,6 +207,8 @@ async def update(client: Client, ref: str, node: str | None) -> None:
         raise Invalid("nothing to update: specify the node with --node")
     before = await client.get(Volume, ref)
     found = await client.bind(before, node)
+    if found.node_id != before.node_id and (risk := second_writer_warning(before, await client.nodes())):
+        warn(f"warning: {risk}")
     if found.node_id not in ("", before.node_id):
         there = [copy for copy in await copies_of(client, [found.spec.name]) if copy.node.id == found.node_id]
         warn(f"{found.spec.name}: {_describe_data(current_app(), found, there[0] if there else None)}")

@@ -33,7 +33,9 @@ class MachineCommands:
         volumes = await asyncio.to_thread(self._storage.uses.list)
         sizes = await asyncio.to_thread(lambda: [self._storage.uses.size(v.volume.name) for v in volumes])
         layers = (await asyncio.to_thread(self._storage.layers)).values()
+        trash = await asyncio.to_thread(self._storage.trash.entries)
         return {
+            "trash": {"total": len(trash), "size": sum(entry.size or 0 for entry in trash)},
             "images": {
                 "total": len(images),
                 "active": sum(1 for image in images if image.containers),

@@ -74,6 +74,8 @@ class VolumeCommands:
         return self._storage.uses.create(wanted).volume is wanted
 
     async def _remove(self, asked: ask.RemoveVolume, exchange: Exchange) -> ask.Struct:
+        if not asked.moved:
+            await asyncio.to_thread(self._storage.trash.delete_moved, asked.name)
         use = await asyncio.to_thread(self._storage.uses.inspect, asked.name)
         (row,) = await self._storage.copies.rows([asked.name])
         # The managers know that nothing has it: what ended a moment ago is still being taken down here.

@@ -123,9 +123,7 @@ class Trash:
 
     def entries(self) -> list[TrashEntry]:
         """Return all entries, newest first. New entries are measured."""
-        found = [self._read(id) for id in self._names() if _ID.match(id)]
-        measured = [self._measured(each) for each in found if each is not None]
-        return sorted(measured, key=lambda each: (-each.trashed, each.id))
+        return sorted(map(self._measured, self._unmeasured()), key=lambda each: (-each.trashed, each.id))
 
     def restore(self, id: str, name: str) -> None:
         """Turn an entry into the named volume `name`. Raises NotFound, or Conflict if the node has that volume."""
@@ -147,6 +145,12 @@ class Trash:
             doomed = self._place(id).rename(self._directory / f"{id}.deleted")
         remove_tree(doomed)
 
+    def delete_moved(self, name: str) -> None:
+        """Delete what moves have left of a volume, because its user has deleted the volume itself."""
+        for entry in self._unmeasured():
+            if entry.redundant and entry.name == name:
+                self._evict(entry, "the volume was removed")
+
     def sweep(self) -> None:
         """Enforce the limits, and free space if the disk is short of it."""
         for name in self._names():
@@ -161,8 +165,7 @@ class Trash:
 
     def make_room(self, needed: int) -> None:
         """Delete entries until `needed` more bytes can be written without leaving the disk short of space."""
-        found = (self._read(id) for id in self._names() if _ID.match(id))
-        for entry in eviction_order([each for each in found if each is not None]):
+        for entry in eviction_order(self._unmeasured()):
             disk_size, free = self._disk_space(self._root)
             if free - needed >= disk_size * MIN_FREE_SHARE:
                 return
@@ -172,6 +175,9 @@ class Trash:
         with suppress(NotFound):  # restored or deleted meanwhile
             self.delete(entry.id)
             log.warning("deleted %s (%s) from the trash: %s", entry.id, entry.origin or entry.name, why)
+
+    def _unmeasured(self) -> list[TrashEntry]:
+        return [entry for id in self._names() if _ID.match(id) and (entry := self._read(id)) is not None]
 
     def _names(self) -> list[str]:
         try:

@@ -10,6 +10,8 @@ from pyswarm.docker.labels import KEPT_OF
 from pyswarm.errors import Conflict
 from pyswarm.objects import SLOT_OF_LABEL, Node, NodeState, Service, Task, Volume
 from pyswarm.specs import ServiceSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import node_status
 from pyswarm.status.tasks import wanted
 
 _ACTION = re.compile(r"\{\{.*?\}\}")
@@ -98,6 +100,22 @@ def removal_warnings(
                 until = f"{host} has been down for the failover time of {volume.spec.failover:.0f} s"
         warnings.append(text + (f". {users} stays down until {until}" if users else ""))
     return warnings
+
+
+def second_writer_warning(volume: Volume, nodes: Iterable[Node]) -> str:
+    """Return a warning for a user who takes the volume from an unreachable home node; "" if no task can run there."""
+    home = next((node for node in nodes if node.id == volume.node_id), None)
+    if home is not None:
+        why = node_status(home.status)
+        stopped = why is not None and why.code in (Code.SHUT_DOWN, Code.LEFT_CLUSTER)
+        host = "" if stopped or home.status.state == NodeState.READY else home.description.hostname
+    else:
+        removed = volume.removed_home
+        host = removed.hostname if removed is not None and removed.id == volume.node_id else ""
+    return host and (
+        f"{host} is unreachable and may still be writing to its own copy of {volume.spec.name}. "
+        "Make sure that the machine is off"
+    )
 
 
 def drain_notices(

@@ -296,7 +296,9 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
     name, failed, state = found.spec.name, failures(found), health.of_volume(found)
     home_lost = lost(cluster.known.node(found.node_id))
     said = [f"Its last {kind} failed: {why}." for kind, why in failed.items()]
-    if found.node_id:
+    if found.removed_home is not None and found.removed_home.id == found.node_id:
+        said.append(f"Its data is on {found.removed_home.hostname}, which was removed from the cluster.")
+    elif found.node_id:
         said.append(
             f"Its data is on {cluster.host(found.node_id)}{', which is unreachable' if home_lost else ''}."
         )

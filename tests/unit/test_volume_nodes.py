@@ -10,7 +10,7 @@ from manager.control import query
 from manager.control.removal import remove
 from pyswarm.errors import Conflict
 from pyswarm.objects import Node, NodeDescription, NodeState, NodeStatus, TaskState, Volume
-from pyswarm.status.data_loss import drain_notices, removal_warnings
+from pyswarm.status.data_loss import drain_notices, removal_warnings, second_writer_warning
 from pyswarm.status.reasons import task_error
 from pyswarm.status.wording import advice
 from tests.golden.stage import Stage
@@ -147,3 +147,16 @@ def test_a_name_means_the_node_that_is_up_but_removal_takes_the_other():
     assert query.find(stage.view, "node", "w").id == "n3"
     remove_node(stage, "w")
     assert [node.id for node in stage.view.nodes()] == ["n1", "n3"]
+
+
+def test_taking_a_volume_from_an_unreachable_node_warns_of_a_second_writer():
+    stage = staged(*DATABASE)
+
+    def warning():
+        return second_writer_warning(stage.view.by_name(Volume, "data"), stage.view.nodes())
+
+    assert not warning()
+    stage.do("down n1")
+    assert "n1 is unreachable" in warning()
+    remove_node(stage, "n1")
+    assert "n1 is unreachable" in warning()

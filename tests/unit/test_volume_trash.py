@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from cli.machine.leaving import leave
 from node_agent.volumes import LocalVolume, VolumeStore
 from node_agent.volumes.trash import MAX_AGE, MAX_ENTRIES, Trash, TrashEntry, over_limits
 from pyswarm.clock import SystemClock
@@ -70,3 +71,25 @@ def test_a_restore_overwrites_nothing_and_survives_a_damaged_record(tmp_path):
     trash.restore(entry.id, "b")
     assert (store.data("b") / "file").read_text() == "a"
     assert [each.name for each in store.list()] == ["a", "b"]
+
+
+def test_deleting_a_volume_also_deletes_what_its_moves_left(tmp_path):
+    store, trash = trash_with(tmp_path, "a")
+    store.create(LocalVolume(name="a"))
+    trash.put("a", "moved", redundant=True)
+    trash.delete_moved("a")
+    assert [each.reason for each in trash.entries()] == ["test"]
+
+
+def test_leave_names_what_purge_deletes_before_it_deletes(tmp_path):
+    store, _ = trash_with(tmp_path / "agent/volumes", "old")
+    for name in ("data", "empty"):
+        store.create(LocalVolume(name=name))
+    (store.data("data") / "file").touch()
+
+    def decline(warnings):
+        raise Conflict("; ".join(warnings))
+
+    with pytest.raises(Conflict, match=r"^--purge deletes volume data \(possibly the only copy\); .*trash"):
+        leave(tmp_path, tmp_path / "run", force=True, purge=True, announce=decline)
+    assert (store.data("data") / "file").exists()
