@@ -84,6 +84,10 @@ class Fence:
                 fenced[id] = {"limit": failover * KILL_AFTER, "kill": self._kill_command(tasks[id])}
         self._arm(fenced)
 
+    def forbids(self, task_id: str) -> bool:
+        """Return whether the task must not run now, because it may soon start elsewhere."""
+        return task_id in dict(to_stop(self._tasks().values(), self._volumes(), uptime() - self._since))
+
     def disarm(self) -> None:
         """Stop the watchdog, once no container is left."""
         (self._directory / FENCED).unlink(missing_ok=True)

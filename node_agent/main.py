@@ -47,6 +47,7 @@ from node_agent.session import Outbox, Session
 from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import Answers
 from node_agent.task.containers import Containers
+from node_agent.task.offline_restart import ManagerLink
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.peer_transfer import Direct
 from node_agent.worker import Worker
@@ -147,6 +148,8 @@ class Agent:
         )
         self._logs = Logs(self._paths, clock=self._clock)
         self._forwarder = Forwarder(self._paths, self._logs, node)
+        self._current_session: Session | None = None
+        self._managers = ManagerLink(self._heartbeat, lambda task_id: self._fence.forbids(task_id))
         self._worker = Worker(
             paths=self._paths,
             node=node,
@@ -156,6 +159,7 @@ class Agent:
             network=timed(self._network, SPANS),
             clock=self._clock,
             report=self._report,
+            managers=self._managers,
         )
         self._fence = Fence(
             self._paths.run,
@@ -164,6 +168,13 @@ class Agent:
             self._worker.end,
             self._runtime.kill_command,
         )
+
+    async def _heartbeat(self) -> bool:
+        return self._current_session is not None and await self._current_session.heartbeat()
+
+    def _heard(self) -> None:
+        self._fence.hear()
+        self._managers.heard()
 
     def _report(self, update: TaskStatusUpdate) -> None:
         self._outbox.put(update)
@@ -217,7 +228,7 @@ class Agent:
             told_port=self._told_port,
             manager_addresses=self._manager_addresses,
             refused=self._note_trouble,
-            heard=self._fence.hear,
+            heard=self._heard,
         )
         self._identity = Identity(
             config=lambda: self._config,
@@ -355,7 +366,7 @@ class Agent:
                 self._storage.moves.stillness = self._stillness()
                 await self._storage.moves.stillness.recover()
                 self._storage.moves.direct = Direct(self._config.certs, self._data_path, self._clock)
-                session = self._session()
+                session = self._current_session = self._session()
                 parts: list[Part] = [
                     session.run,
                     self._fence.run,

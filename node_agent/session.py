@@ -304,12 +304,21 @@ class Session:
         if self._ending is not None:
             self._ending.set()
 
-    async def announce_restart(self) -> None:
-        """Ask the managers to keep this node's tasks while the agent is away. Does nothing without a manager."""
-        with suppress(PyswarmError):
+    async def heartbeat(self, *, restarting: bool = False) -> bool:
+        """Send an extra heartbeat, and return whether a manager answered. `restarting` asks the managers to keep this
+        node's tasks while the agent is away."""
+        try:
             stub, session = self._connection()
-            request = HeartbeatRequest(session_id=session, restarting=True)
-            await _at_most(FAREWELL, stub.unary("Dispatcher.Heartbeat", request))
+            await stub.unary(
+                "Dispatcher.Heartbeat", HeartbeatRequest(session_id=session, restarting=restarting)
+            )
+        except PyswarmError:
+            return False
+        return True
+
+    async def announce_restart(self) -> None:
+        """Tell the managers that the agent is about to exit and leaves its containers running."""
+        await _at_most(FAREWELL, self.heartbeat(restarting=True))
 
     async def go_down(self) -> None:
         """Tell the managers that this machine is shutting down; returns when they know, or do not answer."""

@@ -19,6 +19,7 @@ from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, Ru
 from node_agent.task import lifecycle
 from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
 from node_agent.task.lifecycle import Stopping
+from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records, Remembered
 from node_agent.task.supervisor import AS_IT_SAYS, Supervisor, attempt
 from pyswarm.clock import Clock
@@ -49,6 +50,7 @@ class Worker:
         clock: Clock,
         report: Callable[[TaskStatusUpdate], None],
         options: WorkerOptions | None = None,
+        managers: ManagerLink | None = None,
     ) -> None:
         """`report` is called, without blocking, with each change of a task's status; `statuses` has them
         all for a new session."""
@@ -73,6 +75,7 @@ class Worker:
             records=self._records,
             slots=asyncio.Semaphore(self._options.parallel_starts or 2 * (os.cpu_count() or 1)),
             dependencies=self._dependencies,
+            managers=managers,
         )
         self._supervisors: dict[str, Supervisor] = {}
         """By task id."""

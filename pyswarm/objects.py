@@ -379,6 +379,8 @@ class TaskStatus(Message):
     finished_at: float = 0.0
     running_since: float = 0.0
     """When RUNNING was entered; 0 if never."""
+    offline_restarts: int = 0
+    """How often the node has restarted the container itself, while no manager could be reached."""
     paused: bool = False
     """Whether its processes are paused."""
     image_id: str = ""

@@ -364,7 +364,9 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
         "HostsPath": "",
         "LogPath": "",
         "Name": f"/{container.name}",
-        "RestartCount": container.task.restarts if container.task is not None else 0,
+        "RestartCount": container.task.restarts + container.task.status.offline_restarts
+        if container.task
+        else 0,
         "Driver": "overlay2",
         "Platform": "linux",
         "MountLabel": "",

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
 from node_agent.tables import Tables, update
+from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records
 from pyswarm.clock import Clock
 from pyswarm.objects import Assignments, Config, Node, Secret, Task, TaskStatus, TaskStatusUpdate, Volume
@@ -100,3 +101,5 @@ class NodeContext:
     slots: asyncio.Semaphore
     """For containers that are being prepared or started."""
     dependencies: Dependencies
+    managers: ManagerLink | None = None
+    """None leaves every restart to the managers."""

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Coroutine, Generator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 
 from node_agent.interfaces import Exit, ImageConfig, Launch
-from node_agent.task import hooks, lifecycle
+from node_agent.task import hooks, lifecycle, offline_restart
 from node_agent.task import readiness as opening
 from node_agent.task.container_health import ContainerHealth
 from node_agent.task.context import NodeContext
@@ -26,7 +26,7 @@ from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, Hook, ResourceRequirements
-from pyswarm.status import external
+from pyswarm.status import external, restarts
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -88,6 +88,9 @@ class Supervisor:
         self._storage, self._network = context.storage, context.network
         self._records, self._report, self._slots = context.records, context.report, context.slots
         self._dependencies = context.dependencies
+        self._managers = context.managers
+        self._crashes = task.backoff
+        """Consecutive failures, for the backoff between restarts without managers."""
         self._preparation = Preparation(context)
         self._lost = lost
         self._taken_down = clean
@@ -212,6 +215,11 @@ class Supervisor:
 
     async def _prepare(self) -> None:
         self._set(TaskState.PREPARING, message="preparing")
+        image = await self._prepare_launch()
+        self._set(TaskState.READY, message="prepared", image_id=image.id, image_volumes=tuple(image.volumes))
+
+    async def _prepare_launch(self) -> ImageConfig:
+        """Set up all that the container is created from, and return its image. Safe to repeat."""
         task, variables = self._preparation.asked(self.task)
         image = await self._have_image(self._preparation.begun_on(task), task.spec.registry_auth)
         self.image = image
@@ -221,7 +229,7 @@ class Supervisor:
         self._records.save_images(self.id, self.image_ids)
         async with self._slots:
             self._launch = await self._preparation.launch(task, image, variables)
-        self._set(TaskState.READY, message="prepared", image_id=image.id, image_volumes=tuple(image.volumes))
+        return image
 
     def _use_image(self, image_id: str) -> None:
         self.image_ids = (*self.image_ids, image_id)
@@ -379,35 +387,60 @@ class Supervisor:
         assert self._launch is not None and self._restarting is not None
         asked, self._restarting = self._restarting, None
         self._again.clear()
+        try:
+            with self._marked_restarting():
+                await self._thaw()
+                await self._pre_stop(waiter)
+                await self._terminate(waiter, self._restart_how)
+                await self._run_again(TaskState.RUNNING, message="restarted")
+            asked.set_result(None)
+        except BaseException as error:
+            asked.set_exception(Unavailable(f"task {self.id} could not be started again: {error}"))
+            asked.exception()  # the caller may be gone
+            raise
+
+    @contextmanager
+    def _marked_restarting(self) -> Generator[None]:
+        """Keep a marker file, so that log followers do not take the container's exit for the task's end."""
         mark = self._paths.restarting(self.id)
         with suppress(OSError):
             mark.touch(0o600)
         try:
-            await self._thaw()
-            await self._pre_stop(waiter)
-            await self._terminate(waiter, self._restart_how)
-            self.container = "present"
-            await self._runtime.delete(self.id)
-            pid = await self._runtime.create(self._others_joined())
-            started_at = await self._let_run()
-            if error := await self._post_start():
-                raise _Failed(error)
-            health = "" if self._health_policy() is None else "starting"
-            self._set(
-                TaskState.RUNNING,
-                message="restarted",
-                pid=pid,
-                started_at=started_at,
-                running_since=self._clock.now(),
-                health=health,
-            )
-            asked.set_result(None)
-        except BaseException as error:
-            asked.set_exception(Unavailable(f"task {self.id} could not be started again: {error}"))
-            asked.exception()  # whoever asked may be gone
-            raise
+            yield
         finally:
             mark.unlink(missing_ok=True)
+
+    async def _run_again(self, state: TaskState, **changes: Any) -> None:
+        """Start a new process in the container that has exited. Its writable layer, addresses and ports stay."""
+        self.container = "present"
+        await self._runtime.delete(self.id)
+        pid = await self._runtime.create(self._others_joined())
+        started_at = await self._let_run()
+        if state == TaskState.RUNNING:  # otherwise `_keep` runs the hooks and waits for readiness
+            if error := await self._post_start():
+                raise _Failed(error)
+            changes["running_since"] = self._clock.now()
+        health = "" if self._health_policy() is None else "starting"
+        self._set(state, pid=pid, started_at=started_at, health=health, **changes)
+
+    async def _restart_offline(self, state: TaskState, exit_: Exit) -> bool:
+        """Restart a container that ended in `state` if no manager can replace it. Returns whether it was restarted."""
+        stable = self._clock.now() - self.status.started_at >= restarts.STABLE
+        self._crashes = 0 if state == TaskState.COMPLETE else 1 if stable else self._crashes + 1
+        delay = offline_restart.restart_delay(replace(self.task, status=self.status), state, self._crashes)
+        if self._managers is None or delay is None or not await self._managers.may_restart(self.id, delay):
+            return False
+        _log.warning("task %s exited with %s and no manager is reachable: restarting it", self.id, exit_.code)
+        if self._launch is None:  # it was started by a previous agent
+            await self._prepare_launch()
+        message = f"restarted by its node after exit code {exit_.code}, while no manager was reachable"
+        with self._marked_restarting():
+            await unbroken(
+                self._run_again(
+                    self.status.state, message=message, offline_restarts=self.status.offline_restarts + 1
+                )
+            )
+        return True
 
     async def _watch(self) -> None:
         """Until the container has ended, by itself or because it is unhealthy, or was started anew."""
@@ -422,11 +455,12 @@ class Supervisor:
                 await unbroken(self._restart(waiter))
                 return
             if not waiter.done() and (error := await keeper):
-                exit_ = await self._terminate(waiter)
-                self._ended(TaskState.FAILED, error, exit_)
-                return
-            exit_ = await waiter
-        self._ended(lifecycle.exit_state(exit_), lifecycle.exit_error(exit_), exit_)
+                exit_, state = await self._terminate(waiter), TaskState.FAILED
+            else:
+                exit_ = await waiter
+                state, error = lifecycle.exit_state(exit_), lifecycle.exit_error(exit_)
+        if not await self._restart_offline(state, exit_):
+            self._ended(state, error, exit_)
 
     def _ended(self, state: TaskState, error: Reason | None, exit_: Exit) -> None:
         self.container = "ended"

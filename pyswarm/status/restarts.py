@@ -73,7 +73,7 @@ def followed(task: Task, service: Service) -> bool:
 def _attempts(task: Task, policy: RestartPolicy, at: float) -> tuple[float, int]:
     """Start of the window that `at` lies in, and the restarts in it so far."""
     if not policy.window:
-        return task.window_start, task.restarts
+        return task.window_start, task.restarts + task.status.offline_restarts
     if not task.window_start or at - task.window_start > policy.window:
         return at, 0
     return task.window_start, task.window_restarts
@@ -89,7 +89,7 @@ def after_end(task: Task, service: Service) -> Succession:
     return Succession(
         failing_since=failing_since if crashed else 0.0,
         delay=crash_delay(policy, crashes) if crashed else base_delay(policy),
-        restarts=task.restarts + 1,
+        restarts=task.restarts + task.status.offline_restarts + 1,
         backoff=crashes,
         window_start=start,
         window_restarts=attempts + 1,

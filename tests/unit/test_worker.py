@@ -15,6 +15,7 @@ import pytest
 from node_agent.interfaces import Paths
 from node_agent.task.context import WorkerOptions
 from node_agent.task.lifecycle import Stopping
+from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.preparation import generic_resources
 from node_agent.worker import Worker
 from pyswarm.clock import SystemClock
@@ -63,6 +64,7 @@ class Bench:
         self.left_at_end: dict[str, tuple[bool, bool]] = {}
         """Whether container and namespace were still there when a task's end was reported."""
         self._news = asyncio.Event()
+        self.managers: ManagerLink | None = None
         self.worker = self.make()
 
     def make(self) -> Worker:
@@ -77,6 +79,7 @@ class Bench:
             clock=SystemClock(),
             report=self._report,
             options=self.options,
+            managers=self.managers,
         )
         return self.worker
 

@@ -1,0 +1,57 @@
+"""Decides whether a node restarts a container itself, because no manager can be reached.
+
+Normally the managers replace a task that has exited. Without them the node applies the task's restart policy to the
+same container, and reports the number of restarts when a manager is back.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from pyswarm.concurrency import within
+from pyswarm.objects import Task, TaskState
+from pyswarm.status import restarts
+
+SHORTEST_WAIT = 5.0
+"""Seconds that the managers have to come back, even if the restart delay is shorter. This outlasts a leader election
+and an agent's first registration."""
+
+
+def restart_delay(task: Task, state: TaskState, crashes: int) -> float | None:
+    """Return the delay before restarting a container that ended in `state`, or None if its policy does not restart it.
+
+    `crashes` counts its consecutive failures. A job is never restarted here: the managers may be running it elsewhere.
+    """
+    policy = task.spec.restart
+    if task.job_iteration is not None or policy.condition == "none":
+        return None
+    if state == TaskState.COMPLETE and policy.condition == "on-failure":
+        return None
+    attempts = (task.window_restarts if policy.window else task.restarts) + task.status.offline_restarts
+    if policy.max_attempts and attempts >= policy.max_attempts:
+        return None
+    return restarts.crash_delay(policy, crashes) if crashes else restarts.base_delay(policy)
+
+
+class ManagerLink:
+    """Tells supervisors whether the managers can take over a container that has exited."""
+
+    def __init__(self, heartbeat: Callable[[], Awaitable[bool]], fenced: Callable[[str], bool]) -> None:
+        """`heartbeat` returns whether a manager answers now. `fenced` returns whether a task must stay stopped, because
+        its volume may have failed over to another node."""
+        self._heartbeat = heartbeat
+        self._fenced = fenced
+        self._heard = asyncio.Event()
+
+    def heard(self) -> None:
+        """Note that a manager has answered."""
+        self._heard.set()
+        self._heard = asyncio.Event()
+
+    async def may_restart(self, task_id: str, delay: float) -> bool:
+        """Return True after `delay` if no manager has answered and the task is not fenced; False as soon as one has."""
+        heard = self._heard
+        if await self._heartbeat() or await within(max(delay, SHORTEST_WAIT), heard.wait()):
+            return False
+        return not self._fenced(task_id)
