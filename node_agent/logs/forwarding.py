@@ -1,8 +1,7 @@
-"""Sends the lines of containers on to the log servers that their specs name.
+"""Forwards container logs to the log servers in their specs.
 
-The node keeps each log as it does any other, so a server that is away costs nothing but time: its lines follow when it
-is back, as far as the log reaches. How far a log was sent is beside it, for the next agent.
-"""
+The log is still stored on the node, so an unreachable server only causes a delay: it receives the lines when it is
+back, unless they were rotated away. The forwarded position is saved next to the log, for a restarted agent."""
 
 from __future__ import annotations
 
@@ -26,13 +25,13 @@ from pyswarm.validation.log_drivers import FORWARDING
 log = logging.getLogger(__name__)
 
 RETRY = 5.0
-"""Seconds until the next attempt at a server that took nothing."""
+"""Seconds before retrying a server that failed."""
 _BATCH = 256
-"""Lines after which it is written down how far the log was sent."""
+"""Lines between saves of the forwarded position."""
 
 
 class Forwarder:
-    """A reader for each container whose lines are to go elsewhere as well."""
+    """Runs one log reader for each container whose logs are forwarded."""
 
     def __init__(self, paths: Paths, logs: Logs, node: Node) -> None:
         self._paths = paths
@@ -41,7 +40,8 @@ class Forwarder:
         self._work: dict[str, asyncio.Task[None]] = {}
 
     def keep(self, tasks: Mapping[str, Task], group: asyncio.TaskGroup) -> None:
-        """Have a reader in `group` for each of the node's tasks that needs one. It ends with the task's last line."""
+        """Start a reader in `group` for each of the node's tasks that needs one. A reader exits after the task's last
+        line."""
         for task_id, task in tasks.items():
             driver = task.spec.log_driver
             if driver is None or driver.name not in FORWARDING or task_id in self._work:
@@ -59,7 +59,7 @@ class Forwarder:
                 return
             except (OSError, PyswarmError) as error:
                 if not told:
-                    log.warning("the log of %s is not taken by its server: %s", task.name, error)
+                    log.warning("cannot forward the log of %s to its server: %s", task.name, error)
                 told = True
                 await asyncio.sleep(RETRY)
                 if not self._paths.log(task.id).exists():
@@ -106,12 +106,12 @@ def _read(mark: Path) -> tuple[Mark, Mark]:
 
 
 def _write(mark: Path, sent: Mark, resume: Mark) -> None:
-    with suppress(OSError):  # the task's files may be gone with it
+    with suppress(OSError):  # the task's files may have been removed
         mark.write_text(" ".join(map(str, sent if resume == sent else (*sent, *resume))))
 
 
 def origin(task: Task, node: Node) -> Origin:
-    """Return what log messages say about a task. A tag template that fails for it gives way to the default tag."""
+    """Return the task metadata for log messages. If the tag template fails, the default tag is used."""
     driver, container = task.spec.log_driver, task.spec.container
     options = driver.options if driver is not None else {}
     hostname = node.description.hostname

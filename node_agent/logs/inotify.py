@@ -1,7 +1,6 @@
-"""inotify(7) on the running loop, through the C library: one descriptor for any number of directories.
+"""inotify(7) for the running event loop, through the C library, with one descriptor for any number of directories.
 
-A user may have only 128 inotify descriptors by default, so they are shared, not made per watcher.
-"""
+By default a user may have only 128 inotify descriptors, so watchers share one."""
 
 from __future__ import annotations
 
@@ -33,8 +32,8 @@ class Subscription:
 
 
 class Inotify:
-    """Calls a subscription's `changed(name)` in the loop for each event in its directory; `name` is "" when
-    events were lost, or the directory has gone: look at everything again. To be closed in its loop."""
+    """Calls a subscription's `changed(name)` in the event loop for each event in its directory. `name` is "" if events
+    were lost or the directory was removed; the subscriber must then recheck everything. Close it in the same loop."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -45,7 +44,8 @@ class Inotify:
         self._loop.add_reader(self._descriptor, self._read)
 
     def add(self, directory: Path, mask: int, changed: Changed) -> Subscription:
-        """Watch a directory. FileNotFoundError when it does not exist, Unavailable when there are too many."""
+        """Watch a directory. Raises FileNotFoundError if it does not exist, and Unavailable if there are too many
+        watches."""
         flags = mask | _ONLY_DIRECTORIES | _MASK_ADD
         watch: int = _libc.inotify_add_watch(self._descriptor, os.fsencode(directory), flags)
         if watch < 0:
@@ -55,7 +55,7 @@ class Inotify:
         return subscription
 
     def remove(self, subscription: Subscription) -> None:
-        """End a subscription; harmless when its directory has gone."""
+        """Cancel a subscription, even if its directory was removed."""
         others = self._subscriptions.get(subscription.watch, [])
         if subscription in others:
             others.remove(subscription)
@@ -65,7 +65,7 @@ class Inotify:
 
     @property
     def idle(self) -> bool:
-        """Whether nobody watches anything."""
+        """Whether there are no subscriptions."""
         return not self._subscriptions
 
     def close(self) -> None:
@@ -85,9 +85,9 @@ class Inotify:
             offset += _HEADER.size
             name = os.fsdecode(data[offset : offset + length].rstrip(b"\0"))
             offset += length
-            self._tell(watch, mask, name)
+            self._dispatch(watch, mask, name)
 
-    def _tell(self, watch: int, mask: int, name: str) -> None:
+    def _dispatch(self, watch: int, mask: int, name: str) -> None:
         if mask & _OVERFLOW:
             told = [one for some in self._subscriptions.values() for one in some]
         elif mask & _IGNORED:

@@ -20,7 +20,7 @@ class Part:
     line_id: str
     """The same for all parts of the line."""
     ordinal: int
-    """From 1."""
+    """Starts at 1."""
     last: bool
 
 
@@ -28,7 +28,7 @@ Joined = tuple[LogLine, Part | None]
 
 
 class LineJoiner:
-    """For the records of one task, in order."""
+    """Joins the records of one task, which must be added in order."""
 
     def __init__(self) -> None:
         self._unfinished: dict[str, LogLine] = {}

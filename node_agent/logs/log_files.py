@@ -1,13 +1,12 @@
-"""Container logs: the files that conmon writes, read, followed and rotated.
+"""Reads, follows and rotates the container log files that conmon writes.
 
-The form is Kubernetes' CRI one: `time stream tag text`, with tag `P` for a piece of a longer line and `F` for
-the piece that ends it. conmon appends to `log`; rotated files are `log.1` (the youngest), `log.2` ... The
-agent is no part of the path that a line takes, so nothing is lost while it is away.
+The format is Kubernetes' CRI format, `time stream tag text`, with tag `P` for a partial line and `F` for the final
+piece. conmon appends to `log`; rotated files are `log.1` (the newest), `log.2` and so on. Lines do not pass through the
+agent, so none are lost while it is down.
 
-Rotation renames the file and then tells conmon, through the FIFO `ctl` in its bundle, to open a new one;
-conmon goes on writing into the renamed file until it does. A reader knows that a file is complete when a
-file of another inode has the name `log`.
-"""
+Rotation renames the file and then tells conmon, through the FIFO `ctl` in its bundle, to open a new one. Until it does,
+conmon keeps writing to the renamed file. A reader knows that a file is complete when the name `log` refers to a
+different inode."""
 
 from __future__ import annotations
 
@@ -29,31 +28,31 @@ from pyswarm.specs import Driver
 
 DEFAULT_MAX_SIZE = 20 << 20
 DEFAULT_MAX_FILES = 5
-"""The limits of Docker's `local` log driver: without limits, logs fill disks."""
+"""The defaults of Docker's `local` log driver. Without limits, logs fill disks."""
 _CHUNK = 1 << 18
 _PIECE = 1 << 12
 _HEAD = 64
 """Bytes of a line that hold its time and stream."""
 _TICK = 2.0
-"""Seconds after which a follower looks by itself, in case an event got lost."""
+"""Seconds after which a follower checks the file anyway, in case an event was lost."""
 
 Stream = Literal["stdout", "stderr"]
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """How large a task's logs may grow: bytes of one file (0 is without limit), and how many files."""
+    """A task's log limits: bytes per file (0 for unlimited), and the number of files."""
 
     max_size: int = DEFAULT_MAX_SIZE
     max_files: int = DEFAULT_MAX_FILES
 
 
 def limits(driver: Driver | None) -> Limits:
-    """The options `max-size` and `max-file` of a log driver, as `docker run --log-opt` takes them."""
+    """Parse a log driver's `max-size` and `max-file` options, as `docker run --log-opt` accepts them."""
     options = driver.options if driver is not None else {}
     size, files = options.get("max-size", ""), options.get("max-file", "")
     if files and (not files.isdecimal() or int(files) < 1):
-        raise Invalid(f"logging.options.max-file: {files!r} has to be a number from 1")
+        raise Invalid(f"logging.options.max-file: {files!r} must be a number of at least 1")
     return Limits(
         _size(size) if size else DEFAULT_MAX_SIZE,
         int(files) if files else DEFAULT_MAX_FILES,
@@ -65,7 +64,7 @@ def _size(text: str) -> int:
         return 0
     found = parse_size(text)
     if found is None:
-        raise Invalid(f"logging.options.max-size: {text!r} is no size: write it as 500k, 10m or 1g")
+        raise Invalid(f"logging.options.max-size: {text!r} is not a size: write it as 500k, 10m or 1g")
     return found
 
 
@@ -80,7 +79,7 @@ class Parser:
     _moments: Moments = field(default_factory=Moments)
 
     def parse(self, line: bytes) -> LogLine | None:
-        """A line without its newline; None for one that is torn or foreign."""
+        """Parse a line without its newline. Returns None if it is truncated or not in conmon's format."""
         for moment, stream, data in texts(line):
             nanos = self._moments.nanos(moment)
             if nanos is not None:
@@ -89,7 +88,7 @@ class Parser:
 
 
 def lines_backward(descriptor: int, size: int) -> Iterator[tuple[int, bytes]]:
-    """(offset, line without newline) of the complete lines in a file's first `size` bytes, the last first."""
+    """Yield (offset, line without newline) for the complete lines in a file's first `size` bytes, last first."""
     position, head, complete = size, b"", False
     while position > 0:
         step = min(_CHUNK, position)
@@ -101,15 +100,15 @@ def lines_backward(descriptor: int, size: int) -> Iterator[tuple[int, bytes]]:
             offset -= len(line)
             if complete:
                 yield offset, line
-            complete = True  # what follows the last newline is no line yet
+            complete = True  # the text after the last newline is not a complete line yet
             offset -= 1
     if complete:
         yield 0, head
 
 
 def end_at(descriptor: int, nanos: int) -> int:
-    """Offset of a file's first line that is younger than `nanos`; the file's size when there is none. Reads a few
-    lines of it, however large it is."""
+    """Return the offset of a file's first line that is newer than `nanos`, or the file's size if there is none. Uses a
+    binary search, so it reads only a few lines."""
     parser = Parser("")
     low, high = 0, os.fstat(descriptor).st_size
     end = high
@@ -128,7 +127,7 @@ def end_at(descriptor: int, nanos: int) -> int:
 
 
 def _after_newline(descriptor: int, offset: int, end: int) -> int:
-    """Where the next line begins; `end` when it is not before that."""
+    """Return the offset of the next line, or `end` if none begins before that."""
     while offset < end:
         block = os.pread(descriptor, min(_PIECE, end - offset), offset)
         found = block.find(b"\n")
@@ -139,16 +138,16 @@ def _after_newline(descriptor: int, offset: int, end: int) -> int:
 
 
 def _line(descriptor: int, start: int, end: int) -> bytes:
-    """The beginning of a line, enough to know its time."""
+    """Return the beginning of a line, which is enough to parse its time."""
     return os.pread(descriptor, min(_HEAD, end - start), start).partition(b"\n")[0]
 
 
 def tail_start(
     files: Sequence[int], count: int, streams: frozenset[bytes], until: int = 0
 ) -> tuple[int, int]:
-    """Where the last `count` lines of these streams begin, of those up to `until` (in nanoseconds; 0: of all): (index
-    into `files`, offset). The pieces of a long line count once; a stream's last piece counts as a line even if nothing
-    has ended it yet."""
+    """Return (index into `files`, offset) of the start of the last `count` lines of these streams, up to `until` (in
+    nanoseconds; 0 for no limit). The pieces of a long line count once, and a stream's unfinished last line counts
+    too."""
     last = len(files) - 1
     seen: set[bytes] = set()
     for index in range(last, -1, -1):
@@ -171,7 +170,7 @@ def tail_start(
 
 @dataclass(slots=True)
 class _Files:
-    """The open files of one log, oldest first, and how far the current one was read."""
+    """The open files of one log, oldest first, and the read position in the current one."""
 
     path: Path
     descriptors: list[int] = field(default_factory=list[int])
@@ -179,7 +178,8 @@ class _Files:
     carry: bytes = b""
 
     def open(self) -> None:
-        """Open what there is, youngest first: so a rotation in between shows a file twice, but hides none."""
+        """Open the existing files, newest first, so that a concurrent rotation can show a file twice but never hide
+        one."""
         found: dict[tuple[int, int], int] = {}
         number = 0
         while True:
@@ -201,14 +201,14 @@ class _Files:
         self.descriptors.clear()
 
     def start(self, index: int, offset: int) -> None:
-        """Go on from there, and let go of the older files."""
+        """Continue reading at this position, and close the older files."""
         for descriptor in self.descriptors[:index]:
             os.close(descriptor)
         del self.descriptors[:index]
         self.offset, self.carry = offset, b""
 
     def read(self) -> list[bytes] | None:
-        """The next complete lines of the current file; None at its end."""
+        """Return the next complete lines of the current file, or None at its end."""
         if not self.descriptors:
             return None
         block = os.pread(self.descriptors[0], _CHUNK, self.offset)
@@ -220,11 +220,11 @@ class _Files:
         return lines
 
     def written(self) -> float:
-        """When the youngest file was last written; 0 where there is none."""
+        """Return the modification time of the newest file, or 0 if there is none."""
         return os.fstat(self.descriptors[-1]).st_mtime if self.descriptors else 0.0
 
     def superseded(self) -> bool:
-        """Whether the current file is no longer written, because a younger one is there."""
+        """Return whether a newer file exists, which means that the current one is complete."""
         if len(self.descriptors) > 1:
             return True
         try:
@@ -234,7 +234,7 @@ class _Files:
         return not self.descriptors or not os.path.samestat(youngest, os.fstat(self.descriptors[0]))
 
     def advance(self) -> None:
-        """Go on to the next younger file, of those that are open already or that came since."""
+        """Move on to the next newer file, opening files that were created since if necessary."""
         if len(self.descriptors) < 2:
             newer = _Files(self.path)
             newer.open()
@@ -246,7 +246,7 @@ class _Files:
         self.start(1, 0)
 
     def _position_in(self, others: _Files) -> int:
-        """Where the current file is among the others; -1 when it is not (rotated away, or none)."""
+        """Return the current file's index in `others`, or -1 if it was rotated away or there is none."""
         if self.descriptors:
             own = os.fstat(self.descriptors[0])
             for index, descriptor in enumerate(others.descriptors):
@@ -256,7 +256,7 @@ class _Files:
 
 
 class Logs:
-    """The agent's `LogPort` over one state directory, and the rotation of its files."""
+    """Implements the agent's `LogPort` for one state directory, and rotates its log files."""
 
     def __init__(self, paths: Paths, *, clock: Clock | None = None) -> None:
         self._paths = paths
@@ -273,13 +273,13 @@ class Logs:
                     yield line
 
     async def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
-        """See LogPort. Following ends when the container has ended and its last line is read."""
+        """See LogPort. Following stops when the container has exited and its last line was read."""
         files = _Files(self._paths.log(task_id))
         try:
             files.open()
             await asyncio.to_thread(_position, files, wanted)
             source = self._followed(task_id, files, wanted.until) if wanted.follow else _stored(files)
-            chosen = _Chosen(wanted, files.written())
+            chosen = _LineFilter(wanted, files.written())
             async for lines in source:
                 found = chosen.of(lines)
                 if found:
@@ -315,8 +315,8 @@ class Logs:
             self._unsubscribe(subscriptions)
 
     def _subscribe(self, task_id: str, wake: inotify.Changed) -> list[inotify.Subscription]:
-        """Watch the log's directory and the exit files; nothing while the directory is not there yet, or the machine
-        has no more inotify instances: then somebody looks from time to time."""
+        """Watch the log's directory and the exit files. Returns [] if the directory does not exist yet or no inotify
+        instance is available; the caller then polls."""
         try:
             if self._inotify is None:
                 self._inotify = inotify.Inotify()
@@ -337,8 +337,8 @@ class Logs:
                 self._inotify = None
 
     def _ended(self, task_id: str) -> bool:
-        """Whether no more lines will come: the exit code is written (after the last line), or the container is
-        gone, or its monitor is; a restart is no end."""
+        """Return whether the log is complete: the exit code was written (which happens after the last line), or the
+        container or its monitor is gone. A restart does not complete it."""
         if self._paths.restarting(task_id).exists():
             return False
         if (self._paths.run / "exits" / task_id).exists():
@@ -348,14 +348,14 @@ class Logs:
             return self._paths.log(task_id).exists() or not self._paths.task_run(task_id).exists()
         with suppress(OSError):
             pid = (bundle / "conmon.pid").read_text().strip()
-            return not _names(pid, task_id)
+            return not _is_monitor(pid, task_id)
         return False
 
     # ------------------------------------------------------------------------------------ rotation
 
     def rotate(self, task_id: str, limit: Limits) -> bool:
-        """Rotate a running container's log if it has outgrown the limit; whether that was done. Costs one
-        stat(2) if not. Repairs a rotation that was interrupted."""
+        """Rotate a running container's log if it exceeds the limit, and return whether it was rotated. Otherwise this
+        costs one stat(2). It also completes an interrupted rotation."""
         path = self._paths.log(task_id)
         control = self._paths.task_run(task_id) / "bundle" / "ctl"
         try:
@@ -371,18 +371,18 @@ class Logs:
         return False
 
 
-class _Chosen:
-    """Finds the lines that are wanted among those of the files."""
+class _LineFilter:
+    """Filters log lines by stream and time."""
 
     def __init__(self, wanted: Wanted, written: float) -> None:
-        """`written` is when the log was last written. Lines that are younger are of a clock that was set back since:
-        what is wanted may follow them."""
+        """`written` is the log's modification time. If that is not after `until`, a later line means that the clock was
+        set back, so matching lines may still follow it."""
         self._in_order = written > wanted.until
         self._streams = wanted.streams
         self._first, self._last = round(wanted.since * 1e9), round(wanted.until * 1e9)
         self._parser = Parser("")
         self.over = False
-        """Whether all that follows is younger."""
+        """Whether all remaining lines are newer than `until`."""
 
     def of(self, lines: Sequence[bytes]) -> Sequence[bytes]:
         if len(self._streams) == 2 and not self._first and not self._last:
@@ -402,7 +402,7 @@ class _Chosen:
 
 
 def _position(files: _Files, wanted: Wanted) -> None:
-    """Set the files to the first line that can be of interest."""
+    """Seek to the first line that can match the request."""
     if not files.descriptors:
         return
     if wanted.tail >= 0:
@@ -424,7 +424,7 @@ def _position(files: _Files, wanted: Wanted) -> None:
 
 
 async def _stored(files: _Files) -> AsyncIterator[list[bytes]]:
-    """What is there now, to the end of the youngest file."""
+    """Yield the lines that exist now, up to the end of the newest file."""
     while files.descriptors:
         lines = await asyncio.to_thread(files.read)
         if lines is not None:
@@ -436,12 +436,12 @@ async def _stored(files: _Files) -> AsyncIterator[list[bytes]]:
 
 
 def _next(files: _Files) -> list[bytes] | None:
-    """The next lines of a log that is being written; None when there are none yet."""
+    """Return the next lines of a log that is being written, or None if there are none yet."""
     while True:
         lines = files.read()
         if lines is not None or not files.superseded():
             return lines
-        # What was written between that read and the rename belongs to the old file.
+        # Lines written between that read and the rename are in the old file.
         lines = files.read()
         if lines is not None:
             return lines
@@ -460,7 +460,7 @@ def _open(path: Path) -> int | None:
 
 
 def _shift(path: Path, most: int) -> None:
-    """Rename `log` to `log.1` and so on; those beyond `most` files, the current one counted, go."""
+    """Rename `log` to `log.1` and so on, and delete the files beyond `most` (counting the current one)."""
     number = 1
     while _numbered(path, number).exists():
         number += 1
@@ -473,7 +473,7 @@ def _shift(path: Path, most: int) -> None:
 
 
 def _reopen(control: Path) -> bool:
-    """Tell conmon to open its log anew; False when it does not listen (any more)."""
+    """Tell conmon to reopen its log. Returns False if it is not listening."""
     try:
         descriptor = os.open(control, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     except OSError:
@@ -487,8 +487,8 @@ def _reopen(control: Path) -> bool:
     return True
 
 
-def _names(pid: str, task_id: str) -> bool:
-    """Whether the process with this pid lives and is the monitor of the task."""
+def _is_monitor(pid: str, task_id: str) -> bool:
+    """Return whether the process with this pid is running and is the task's monitor."""
     with suppress(OSError):
         return task_id.encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
     return False

@@ -1,7 +1,6 @@
-"""Where log lines are sent on to: syslog, journald, Graylog (GELF) and fluentd, each in its own form.
+"""Sends log lines to syslog, journald, Graylog (GELF) and fluentd, each in its own format.
 
-What a message looks like is pure; a `Sink` holds the connection. All block, and belong in a worker thread.
-"""
+The formatting functions are pure, and a `Sink` holds the connection. Sinks block, so use them from a worker thread."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ from pyswarm.validation.log_drivers import facility_number
 JOURNAL = "/run/systemd/journal/socket"
 LOCAL_SYSLOG = "/dev/log"
 PATIENCE = 5.0
-"""Seconds that a server has to take a connection or a message."""
+"""The timeout in seconds for connecting to a server or sending a message."""
 _CHUNK = 1420
 _MOST_CHUNKS = 128
 _LONGEST_ACK = 256
@@ -37,7 +36,7 @@ _LEVELS = {"stdout": 6, "stderr": 3}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Origin:
-    """Whose lines they are."""
+    """Identifies the task that log lines come from."""
 
     task_id: str
     name: str
@@ -45,11 +44,11 @@ class Origin:
     image: str
     tag: str
     extra: Mapping[str, str]
-    """Labels and variables that the options `labels` and `env` name."""
+    """The labels and environment variables selected by the options `labels` and `env`."""
 
 
 class Sink:
-    """An open way to a log server: messages through one socket, each made from its line."""
+    """A connection to a log server, and the function that formats lines as its messages."""
 
     def __init__(
         self, connection: socket.socket, messages: Callable[[LogLine, Part | None], Sequence[bytes]]
@@ -67,14 +66,14 @@ class Sink:
 
 
 def open_sink(driver: str, options: Mapping[str, str], origin: Origin) -> Sink:
-    """Raises OSError when the server cannot be reached."""
+    """Connect to a log server. Raises OSError if it cannot be reached."""
     return {"syslog": _syslog, "journald": _journald, "gelf": _gelf, "fluentd": _fluentd}[driver](
         options, origin
     )
 
 
 def _connected(address: str, port: int) -> socket.socket:
-    """A socket to `udp://host:port`, `tcp://host:port`, `unix:///path` or `unixgram:///path`."""
+    """Connect a socket to `udp://host:port`, `tcp://host:port`, `unix:///path` or `unixgram:///path`."""
     where = urlsplit(address)
     if where.scheme in ("unix", "unixgram"):
         kinds = (
@@ -165,7 +164,8 @@ def _journald(options: Mapping[str, str], origin: Origin) -> Sink:
 
 
 def journal_message(line: LogLine, origin: Origin, part: Part | None = None) -> bytes:
-    """Journald's own protocol: a field a line; one that holds a newline by its length."""
+    """Encode a line in journald's native protocol: one field per line, with a length prefix for values that contain a
+    newline."""
     fields = {
         "MESSAGE": _text(line),
         "PRIORITY": str(_LEVELS[line.stream]),
@@ -214,7 +214,7 @@ def _gelf(options: Mapping[str, str], origin: Origin) -> Sink:
 
 
 def gelf_message(line: LogLine, origin: Origin) -> bytes:
-    """GELF 1.1."""
+    """Encode a line as GELF 1.1."""
     fields = {
         "version": "1.1",
         "host": origin.host,
@@ -231,7 +231,7 @@ def gelf_message(line: LogLine, origin: Origin) -> bytes:
 
 
 def gelf_chunks(message: bytes, name: bytes) -> Sequence[bytes]:
-    """A message as datagrams; one that needs more than GELF allows is left out."""
+    """Split a message into datagrams. A message that needs more chunks than GELF allows is dropped."""
     if len(message) <= _CHUNK:
         return [message]
     pieces = [message[at : at + _CHUNK] for at in range(0, len(message), _CHUNK)]

@@ -1,1 +1,2 @@
-"""The node end of the overlay networks: plan, netlink, nftables, DNS."""
+"""The node's side of overlay networking: planning, netlink, nftables and DNS. `plan` explains the design and its
+terms."""

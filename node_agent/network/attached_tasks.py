@@ -1,4 +1,4 @@
-"""What is known of each attached task besides its attachments, in a file each, since the kernel cannot tell it."""
+"""Stores the state of each attached task that cannot be read back from the kernel, in one file per task."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ class AttachedTask:
     local_address: str = ""
     ports: tuple[PortConfig, ...] = ()
     address: str = ""
-    """That the ports lead to."""
+    """The task address that its host-mode ports forward to."""
     places: tuple[str, ...] = ()
-    """The networks by the position of their links, where that is not the order of the task's attachments."""
+    """The network ids by interface position, if that differs from the order of the task's attachments."""
 
 
 class AttachedTasks:
@@ -29,7 +29,7 @@ class AttachedTasks:
 
     @property
     def tasks(self) -> Mapping[str, AttachedTask]:
-        """By task id."""
+        """The attached tasks by task id."""
         return self._tasks
 
     def load(self) -> None:
@@ -60,7 +60,7 @@ class AttachedTasks:
             (self._directory / f"{task_id}.json").unlink(missing_ok=True)
 
     def remove(self) -> None:
-        """The directory, with what a former agent left in it."""
+        """Remove the directory, including files that a previous agent left in it."""
         for path in sorted(self._directory.glob("*")):
             path.unlink()
         with contextlib.suppress(FileNotFoundError):

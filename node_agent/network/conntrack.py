@@ -1,5 +1,7 @@
-"""ctnetlink: what the kernel remembers of connections. Layouts are those of Linux's
-`include/uapi/linux/netfilter/nfnetlink_conntrack.h`. Blocks: call from worker threads."""
+"""Reads and deletes connection tracking entries over ctnetlink.
+
+Message layouts follow Linux's `include/uapi/linux/netfilter/nfnetlink_conntrack.h`. Calls block, so make them from
+worker threads."""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ _DELETE = 1 << 8 | 2
 _ORIGINAL, _REPLY, _FILTER = 0x8001, 0x8002, 0x8019
 _BY_SOURCE, _BY_PROTOCOL = 1 << 0, 1 << 3
 _OPEN = range(2, 7)
-"""TCP's states (nf_conntrack_tcp.h) from SYN_RECV to LAST_ACK: both sides have heard of each other."""
+"""The TCP states (nf_conntrack_tcp.h) from SYN_RECV to LAST_ACK, in which both sides have exchanged packets."""
 _CLOSED_FIRST = 0x04
 
 
@@ -29,18 +31,18 @@ class Connection:
     source: str
     source_port: int
     destination: str
-    """As the client sent it: a VIP, an address of the node, or a task's own."""
+    """The address that the client sent to: a VIP, a node address or a task's own."""
     destination_port: int
     answers_from: str
-    """Who really answers: the source of the reply direction."""
+    """The address that actually responds: the source of the reply direction."""
     open: bool
-    """A TCP connection whose client still counts on the server."""
+    """True for a TCP connection that is established and that the server has not closed."""
     tuple_attr: bytes
-    """The original direction as the kernel named it: what a deletion needs."""
+    """The kernel's tuple for the original direction, which is needed to delete the entry."""
 
 
 class Conntrack:
-    """The connection tracking table of the namespace in which this was made."""
+    """The connection tracking table of the namespace in which this object was created."""
 
     def __init__(self) -> None:
         self._socket = Socket(NETLINK_NETFILTER)
@@ -51,9 +53,9 @@ class Conntrack:
     def connections(
         self, protocols: Collection[int], family: int = socket.AF_INET, answers_from: str = ""
     ) -> list[Connection]:
-        """The connections of these protocols, and with `answers_from` those that this IPv4 address answers. The kernel
-        filters by one of the two where it can (5.8 and later); of IPv6 addresses it would leave out those that match.
-        """
+        """Return the connections of these protocols, and with `answers_from` only those that this IPv4 address responds
+        to. Kernels from 5.8 apply one of the two filters themselves. Their address filter is wrong for IPv6: it drops
+        the matching entries."""
         head = struct.pack("=BBH", family, 0, 0)
         wanted = flags = b""
         if answers_from:
@@ -76,7 +78,7 @@ class Conntrack:
         ]
 
     def behind(self, inner: Connection) -> Connection | None:
-        """The connection of this namespace that leaves it as `inner`, which another namespace tracked."""
+        """Return the connection in this namespace that continues as `inner`, which another namespace tracks."""
         ports = attr(1, bytes([inner.protocol]))
         ports += attr(2, struct.pack("!H", inner.destination_port)) + attr(
             3, struct.pack("!H", inner.source_port)
@@ -92,7 +94,7 @@ class Conntrack:
         return _connection(answer)
 
     def delete(self, connections: Sequence[Connection]) -> None:
-        """Forget these, so that their next packet is looked at as the first of a new connection."""
+        """Delete these entries, so that their next packet is treated as the start of a new connection."""
         self._socket.run(
             Message(
                 _DELETE,
@@ -106,7 +108,7 @@ class Conntrack:
 
 
 def _addresses(family: int, *, source: str, destination: str = "") -> bytes:
-    """The address part of a connection's direction."""
+    """Encode the addresses of one direction of a connection."""
     first = 3 if family == socket.AF_INET6 else 1
     inner = attr(first, socket.inet_pton(family, source))
     if destination:

@@ -1,9 +1,8 @@
-"""Connections that the kernel goes on leading to where nobody answers: found and forgotten after a change.
+"""Deletes the connection tracking entries that still point to a removed backend after a change.
 
-Connection tracking keeps to the server that a connection began with. A client of UDP would talk to nobody for as long
-as it talks; one of TCP too, and so would each new connection from a port that an old one had. What is forgotten is led
-anew with its next packet. A TCP connection that was open is reset.
-"""
+Connection tracking pins a connection to the server that it started with. Without cleanup, a UDP or TCP client would
+keep sending to the removed server, and so would a new connection that reuses the source port. After an entry is
+deleted, its next packet is routed again. Open TCP connections are reset."""
 
 from __future__ import annotations
 
@@ -21,12 +20,12 @@ _UDP = (socket.IPPROTO_UDP,)
 _CONNECTED = (socket.IPPROTO_TCP, 132)
 """TCP and SCTP."""
 _ONE_BY_ONE = 4
-"""Up to so many IPv4 addresses the kernel is asked for the connections of each, a walk through its table every time;
-else for all, which costs more the more there are."""
+"""Up to this many IPv4 addresses, the kernel is queried per address, which scans its table each time. For more, all
+connections are fetched, at a cost that grows with their number."""
 
 
 class Memory:
-    """What one namespace remembers of connections, and a way to their clients."""
+    """One namespace's connection tracking table, and the raw sockets for resetting its clients."""
 
     def __init__(self) -> None:
         self.table = Conntrack()
@@ -39,14 +38,14 @@ class Memory:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What decides where connections lead."""
+    """The plans that determine where connections are routed."""
 
     networks: Mapping[str, NetworkPlan] = field(default_factory=dict[str, NetworkPlan])
     ports: PortPlan = field(default_factory=PortPlan)
 
 
 def changed_networks(old: Known, new: Known) -> Iterator[tuple[NetworkPlan, NetworkPlan]]:
-    """Before and after, of each network that was planned anew, by id; NOTHING where it is not there."""
+    """Yield the old and new plan of each changed network, in order of id. NOTHING stands for a missing plan."""
     for network_id in sorted({*old.networks, *new.networks}):
         before, after = old.networks.get(network_id, NOTHING), new.networks.get(network_id, NOTHING)
         if before is not after:
@@ -54,22 +53,22 @@ def changed_networks(old: Known, new: Known) -> Iterator[tuple[NetworkPlan, Netw
 
 
 class Leftovers:
-    """What to look for since the last look."""
+    """Collects the connections that have become stale since the last cleanup."""
 
     def __init__(self) -> None:
         self._targets: dict[tuple[str, int], frozenset[str]] = {}
-        """Of UDP: (address, port, or 0 for every port) -> who may answer."""
+        """For UDP: (address, port or 0 for any port) -> the valid backends."""
         self._ports: set[int] = set()
-        """UDP ports of the host that lead elsewhere."""
+        """The host's UDP ports whose destination has changed."""
         self._gone: set[str] = set()
-        """Addresses that nobody answers at any more."""
+        """The addresses of tasks that are gone."""
 
     def __bool__(self) -> bool:
         return bool(self._targets or self._ports or self._gone)
 
     def note(self, old: Known, new: Known) -> None:
-        """Remember what a change leaves behind. Of UDP every target that is none any more: its clients cannot tell.
-        Of TCP those alone that are gone, for a task that is being stopped ends its connections itself."""
+        """Record the connections that a change makes stale. For UDP that is every removed backend, because its clients
+        cannot notice. For TCP it is only tasks that are gone, because a stopping task closes its connections itself."""
         self._targets.update(_changed_targets(old, new))
         before, after = _host_ports(old.ports), _host_ports(new.ports)
         self._ports.update(
@@ -80,8 +79,8 @@ class Leftovers:
             self._gone -= now.reachable
 
     def forget(self, fabric: Memory, host: Memory) -> None:
-        """Have the kernel forget all of it. Costs a walk through its whole table (9 ms for 262,144 buckets), so
-        callers let some changes come together."""
+        """Delete all recorded stale connections. This scans the kernel's whole table (9 ms for 262,144 buckets), so
+        callers batch several changes."""
         targets, self._targets = self._targets, {}
         ports, self._ports = self._ports, set()
         gone, self._gone = sorted(self._gone), set()
@@ -110,7 +109,7 @@ def _answered_by(table: Conntrack, family: int, addresses: Collection[str]) -> l
 
 
 def _reset(connection: Connection, fabric: Memory, host: Memory) -> None:
-    """Where the client is outside, the host knows it by the address that it asked for."""
+    """Reset a connection. An external client is reset from the host, using the address that it connected to."""
     outer = host.table.behind(connection)
     item, memory = (outer, host) if outer is not None else (connection, fabric)
     memory.prompter.prompt((item.source, item.source_port), (item.destination, item.destination_port))
@@ -131,7 +130,7 @@ def _changed_targets(old: Known, new: Known) -> dict[tuple[str, int], frozenset[
 
 
 def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Connection) -> bool:
-    """Whether it goes to one of the changed addresses and is answered by none of those that may."""
+    """Return whether the connection goes to a changed address and its backend is no longer valid."""
     for key in ((connection.destination, connection.destination_port), (connection.destination, 0)):
         if key in targets:
             return connection.answers_from not in targets[key]
@@ -139,7 +138,7 @@ def _is_stale(targets: Mapping[tuple[str, int], frozenset[str]], connection: Con
 
 
 def _host_ports(ports: PortPlan) -> dict[int, str]:
-    """UDP ports that are published on the host, and all that they lead to."""
+    """Return the UDP ports that are published on the host, each with its destinations."""
     found: dict[int, str] = {}
     for name in ("bound", "ports"):
         for key, value in sorted(ports.host.elements.get(name, {}).items()):

@@ -1,4 +1,4 @@
-"""The files of a container that tell it its network: hosts, hostname and resolv.conf."""
+"""Writes a container's network files: hosts, hostname and resolv.conf."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ class ContainerFiles:
         self._resolv: tuple[int, ResolvConf] = (0, ResolvConf())
 
     def write(self, task: Task, wanted: TaskPlan, host_address: str) -> Sequence[BindMount]:
-        """The files, for containers to mount. At `host_address` the container reaches the host."""
+        """Write the files and return their bind mounts. `host_address` is the address at which the container reaches
+        the host."""
         spec = task.spec.container
         host = self._host_resolv()
         if spec.network_mode == "host":
@@ -55,7 +56,7 @@ class ContainerFiles:
             (self._paths.task_run(task_id) / name).unlink(missing_ok=True)
 
     def _host_resolv(self) -> ResolvConf:
-        """The host's resolv.conf, read again when it was changed."""
+        """Return the host's resolv.conf, rereading it if it has changed."""
         try:
             stamp = self._resolv_path.stat().st_mtime_ns
             if stamp != self._resolv[0]:
@@ -69,7 +70,7 @@ class ContainerFiles:
 
 
 def write(path: Path, text: str) -> None:
-    """Write a file that every user of a container may read, whatever the umask."""
+    """Write a world-readable file, regardless of the umask."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
     try:
         os.fchmod(descriptor, 0o644)
@@ -79,7 +80,7 @@ def write(path: Path, text: str) -> None:
 
 
 def _host_hosts(spec: ContainerSpec) -> str:
-    """The host's own /etc/hosts and the spec's extra hosts."""
+    """Return the host's /etc/hosts plus the spec's extra hosts."""
     own = (
         Path("/etc/hosts").read_text(errors="replace")
         if Path("/etc/hosts").exists()

@@ -1,10 +1,9 @@
-"""The resolver at 127.0.0.11 of each task: names of its networks from memory, all others forwarded.
+"""The embedded DNS server at 127.0.0.11 in each task. It resolves the names of the task's networks from memory and
+forwards all others.
 
-The sockets were opened inside the task's namespace and are served here by the agent's event loop; forwarded
-queries leave from the host's namespace, so a resolver on the host's loopback works too. Messages follow
-RFC 1035, 2181, 6891 (EDNS) and 7766 (TCP); they are packed by hand, since a query answered from memory has to
-cost tens of microseconds.
-"""
+Its sockets are opened inside the task's namespace and served by the agent's event loop. Forwarded queries are sent from
+the host's namespace, so a resolver on the host's loopback works too. Messages follow RFC 1035, 2181, 6891 (EDNS) and
+7766 (TCP). They are encoded without a library, so that a local answer takes only tens of microseconds."""
 
 from __future__ import annotations
 
@@ -32,31 +31,31 @@ _log = logging.getLogger(__name__)
 
 RESOLVER_PORT = 65053
 TTL = 2
-"""Seconds. Short, since what a name leads to changes with every task (Swarm's 600 s is a standing complaint)."""
+"""Seconds. It is short because a name's addresses change with every task (Swarm's 600 s is a common complaint)."""
 A, PTR, AAAA, OPT, ANY = 1, 12, 28, 41, 255
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
 _PLAIN_UDP_LIMIT = 512
 _UDP_LIMIT = 1232
-"""What we say we take and the most we send over UDP: the size of DNS flag day 2020."""
-_PATIENCE = 5.0
-"""Seconds until a question is given up, as clients do."""
+"""The UDP payload size that is advertised and never exceeded, as recommended by DNS flag day 2020."""
+_FORWARD_TIMEOUT = 5.0
+"""Seconds until a forwarded query times out, as in common clients."""
 _NEXT_SERVER = 1.0
-"""Seconds of silence after which the next server is asked as well."""
-_ELSEWHERE = (SERVFAIL, REFUSED)
-"""Answers of a server that cannot say: another may."""
+"""Seconds without a response before the next server is queried too."""
+_RETRY_CODES = (SERVFAIL, REFUSED)
+"""Response codes after which another server is tried."""
 _MAX_UPSTREAM = 512
-"""Forwarded queries at the same time; more are answered SERVFAIL, so that a flood stays cheap."""
+"""The most concurrent forwarded queries. Further ones get SERVFAIL, so that a flood stays cheap."""
 _MAX_TCP = 64
-"""TCP connections of one task at the same time."""
+"""The most concurrent TCP connections per task."""
 _TCP_IDLE = 10.0
 _BURST = 32
 """Datagrams read per wake-up of one socket, so that one task cannot starve the others."""
 _MOST_KNOWN, _MOST_TURNS = 256, 16
-"""Answers that are kept for each task, and addresses of one."""
+"""The most cached answers per task, and the most addresses in a cached answer."""
 _HEADER = struct.Struct("!HHHHHH")
 
 _Ask = Callable[[str], Awaitable[bytes]]
-"""Puts one query to a server."""
+"""Sends one query to a server."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,14 +68,14 @@ class Query:
     """Lower case, without the final dot."""
     type: int
     question: bytes
-    """The question section as it came: its letters' case is kept in the answer."""
+    """The question section as received, because the answer must preserve its letter case."""
     limit: int
-    """Largest datagram the client takes."""
+    """The largest datagram that the client accepts."""
     edns: bool
 
 
 class Malformed(ValueError):
-    """Not a query that can be answered. `reply` is the answer to send, or b"" for none."""
+    """The message is not a valid query. `reply` is the error response to send, or b"" for none."""
 
     def __init__(self, reply: bytes = b"") -> None:
         super().__init__("malformed DNS query")
@@ -114,7 +113,8 @@ def _read_name(data: bytes, offset: int) -> tuple[str, int]:
 
 
 def _read_edns(data: bytes, offset: int, additional: int) -> tuple[bool, int]:
-    """Whether there is an OPT record (it is the first additional one of every known client), and its size."""
+    """Return whether the query has an OPT record, and its UDP size limit. All known clients put OPT first among the
+    additional records."""
     if additional and offset + 11 <= len(data) and data[offset] == 0:
         kind, size = struct.unpack_from("!HH", data, offset + 1)
         if kind == OPT:
@@ -127,8 +127,8 @@ def _error(ident: int, flags: int, code: int) -> bytes:
 
 
 def response(query: Query, code: int, records: Sequence[bytes] = (), *, limit: int = 65535) -> bytes:
-    """An answer; of more records than `limit` takes those that fit, with the truncation bit: resolvers that know no
-    TCP (musl before 1.2.4) make do with them."""
+    """Build a response. If the records exceed `limit`, include those that fit and set the truncation bit; resolvers
+    without TCP support (musl before 1.2.4) use the partial answer."""
     flags = 0x8480 | (query.flags & 0x0100) | code
     opt = struct.pack("!BHHIH", 0, OPT, _UDP_LIMIT, 0, 0) if query.edns else b""
     ends = itertools.accumulate(map(len, records), initial=12 + len(query.question) + len(opt))
@@ -140,7 +140,7 @@ def response(query: Query, code: int, records: Sequence[bytes] = (), *, limit: i
 
 
 def address_record(address: str) -> bytes:
-    """A or AAAA record that points at the question's name."""
+    """Build an A or AAAA record for the question's name."""
     if ":" in address:
         return struct.pack("!HHHIH", 0xC00C, AAAA, 1, TTL, 16) + socket.inet_pton(socket.AF_INET6, address)
     return struct.pack("!HHHIH", 0xC00C, A, 1, TTL, 4) + socket.inet_aton(address)
@@ -157,7 +157,7 @@ def encode_name(name: str) -> bytes:
 
 
 def reverse_address(name: str) -> str | None:
-    """The address that a name under in-addr.arpa or ip6.arpa asks for; None for other names."""
+    """Return the address that an in-addr.arpa or ip6.arpa name refers to, or None for other names."""
     if name.endswith(".in-addr.arpa"):
         parts = name[: -len(".in-addr.arpa")].split(".")
         text = ".".join(reversed(parts))
@@ -173,10 +173,10 @@ def reverse_address(name: str) -> str | None:
 
 
 def answer(query: Query, zones: Sequence[Zone], turn: int, limit: int, stack: str = "") -> bytes | None:
-    """The answer from the networks of a task of that stack; None when the name is not theirs and is to be forwarded.
+    """Answer a query from the zones of a task in `stack`. Returns None if the name is not in them and must be
+    forwarded.
 
-    `turn` rotates the addresses, so that clients that take the first are spread.
-    """
+    `turn` rotates the addresses, to spread the clients that always use the first one."""
     addresses = lookup(zones, query.name, stack)
     if addresses is not None:
         wanted = [a for a in addresses if query.type in ((AAAA, ANY) if ":" in a else (A, ANY))]
@@ -206,27 +206,27 @@ class Sockets(NamedTuple):
 
 @dataclass(slots=True)
 class Client:
-    """One task's resolver: what it may ask and where its other questions go."""
+    """One task's resolver state: the networks whose names it can resolve, and its upstream servers."""
 
     task_id: str
     networks: tuple[str, ...] = ()
-    """Ids of its networks, as they are attached."""
+    """The ids of its networks, in attachment order."""
     search: tuple[str, ...] = ()
-    """The same, in the order in which names are looked for."""
+    """The same ids, in lookup order."""
     links: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Names that it has for others by itself, in lower case, and the names that those are found by."""
+    """The task's `links`: lower-case alias -> the name that it stands for."""
     stack: str = ""
     upstream: tuple[str, ...] = ()
-    """Addresses of servers for names outside; () answers SERVFAIL."""
+    """The upstream servers for external names. With (), those get SERVFAIL."""
     netns: Path | None = None
-    """Namespace that servers of its own are asked from, so that they may be containers on its networks; those
-    on a loopback address and the host's own are asked from the host's."""
+    """The namespace from which the task's own DNS servers are queried, so that they can be containers on its networks.
+    Loopback servers and the host's servers are queried from the host's namespace."""
     udp: socket.socket | None = None
     tcp: socket.socket | None = None
     connections: int = 0
     turn: int = 0
     known: dict[bytes, Known] = field(default_factory=dict[bytes, "Known"])
-    """Questions that were asked before, without their ids."""
+    """Cached answers, keyed by the query without its id."""
 
     def remember(self, question: bytes, known: Known) -> None:
         if len(self.known) >= _MOST_KNOWN:
@@ -235,21 +235,20 @@ class Client:
 
 
 class Known(NamedTuple):
-    """What a question was answered with."""
+    """A cached answer."""
 
     zones: Sequence[Zone]
-    """That it was answered from: others give another answer."""
+    """The zones that the answer came from. It is invalid once they are replaced."""
     answers: Sequence[bytes]
-    """Without the id; the same addresses, each of them first once."""
+    """The responses without their id, one for each rotation of the addresses."""
 
 
 def open_sockets() -> Sockets:
-    """UDP and TCP socket of the resolver in the calling thread's namespace, whose loopback is up: at a port
-    that `resolver_rules` make 127.0.0.11:53, so that port 53 is free for the task.
+    """Open the resolver's UDP and TCP sockets in the calling thread's namespace. `resolver_rules` redirect
+    127.0.0.11:53 to their port, which leaves port 53 free for the task.
 
-    (Bound before that, by IP_FREEBIND, the UDP socket would answer from 127.0.0.1 and no stub resolver with a
-    connected socket would hear it.)
-    """
+    The loopback must already be up. If bound earlier with IP_FREEBIND, the UDP socket would reply from 127.0.0.1, which
+    stub resolvers with a connected socket ignore."""
     opened: list[socket.socket] = []
     try:
         for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
@@ -267,11 +266,11 @@ def open_sockets() -> Sockets:
 
 
 class DnsServer:
-    """All tasks' resolvers, on the running event loop."""
+    """Serves the resolvers of all tasks on the running event loop."""
 
     def __init__(self, zones: Mapping[str, Zone], host_upstream: Callable[[], Sequence[str]]) -> None:
-        """`zones` by network id is looked into at each query: its owner changes it in place.
-        `host_upstream` gives the host's own name servers, for tasks that name none."""
+        """`zones` maps network ids to zones; it is read for each query, and its owner updates it in place.
+        `host_upstream` returns the host's name servers, for tasks that specify none."""
         self._zones = zones
         self._host_upstream = host_upstream
         self._clients: dict[str, Client] = {}
@@ -279,7 +278,7 @@ class DnsServer:
         self._forwarding = 0
 
     def serve(self, client: Client) -> None:
-        """Answer on the client's sockets from now on; they are the server's to close."""
+        """Start serving the client's sockets. The server takes ownership of them."""
         self.drop(client.task_id)
         self._clients[client.task_id] = client
         loop = asyncio.get_running_loop()
@@ -329,7 +328,7 @@ class DnsServer:
                 _send(client, reply, sender)
 
     def _answer(self, client: Client, data: bytes, *, tcp: bool) -> bytes | None:
-        """The answer from memory, b"" for none at all, None when it is to be forwarded."""
+        """Return the local answer, b"" to send nothing, or None if the query must be forwarded."""
         client.turn += 1
         zones = [self._zones[network] for network in client.search if network in self._zones]
         known = client.known.get(data[2:])
@@ -353,7 +352,7 @@ class DnsServer:
         _send(client, await self._forward(client, data, tcp=False), sender)
 
     async def _forward(self, client: Client, data: bytes, *, tcp: bool) -> bytes:
-        """What the servers say; SERVFAIL when none answers in time."""
+        """Return the upstream servers' answer, or SERVFAIL if none responds in time."""
         if self._forwarding >= _MAX_UPSTREAM:
             return response(parse(data), SERVFAIL)
         own = client.upstream != (HOST,)
@@ -362,7 +361,7 @@ class DnsServer:
         netns = client.netns if own else None
         self._forwarding += 1
         try:
-            answer = await _first(servers, lambda server: ask(server, data, netns))
+            answer = await _first_answer(servers, lambda server: ask(server, data, netns))
         finally:
             self._forwarding -= 1
         return answer or response(parse(data), SERVFAIL)
@@ -407,22 +406,22 @@ class DnsServer:
                 connection.close()
 
 
-async def _first(servers: Iterable[str], ask: _Ask) -> bytes:
-    """The first answer that says something. Each server is asked when those before it failed, or were silent for a
-    while, and all are listened to until the end; b"" when none answers."""
+async def _first_answer(servers: Iterable[str], ask: _Ask) -> bytes:
+    """Return the first usable answer, or b"" if no server responds. The next server is queried when the previous ones
+    have failed or are slow, and late answers are still accepted."""
     waiting, questions = list(servers), Background()
     asked: set[asyncio.Task[bytes]] = set()
     failure = b""
     try:
-        async with asyncio.timeout(_PATIENCE):
+        async with asyncio.timeout(_FORWARD_TIMEOUT):
             while waiting or asked:
                 if waiting:
-                    asked.add(questions.start(_said(waiting.pop(0), ask)))
+                    asked.add(questions.start(_try_server(waiting.pop(0), ask)))
                 done, asked = await asyncio.wait(
                     asked, timeout=_NEXT_SERVER if waiting else None, return_when=asyncio.FIRST_COMPLETED
                 )
                 answers = [answer for question in done if (answer := question.result())]
-                good = [answer for answer in answers if answer[3] & 0x0F not in _ELSEWHERE]
+                good = [answer for answer in answers if answer[3] & 0x0F not in _RETRY_CODES]
                 if good:
                     return good[0]
                 failure = next(iter(answers), failure)
@@ -433,8 +432,8 @@ async def _first(servers: Iterable[str], ask: _Ask) -> bytes:
     return failure
 
 
-async def _said(server: str, ask: _Ask) -> bytes:
-    """b"" for a server that cannot be asked."""
+async def _try_server(server: str, ask: _Ask) -> bytes:
+    """Query a server, and return b"" if that fails."""
     try:
         answer = await ask(server)
     except (OSError, EOFError, ValueError):
@@ -447,17 +446,18 @@ def _records(reply: bytes) -> int:
 
 
 def _worth_keeping(reply: bytes) -> bool:
-    """Unless it was cut, or has very many addresses."""
+    """Return whether to cache the reply: not if it is truncated or has very many addresses."""
     return _records(reply) <= _MOST_TURNS and not reply[2] & 0x02
 
 
 HOST = "host"
-"""In Client.upstream: whatever the host uses at that moment."""
+"""In Client.upstream, stands for the host's current name servers."""
 
 
 def upstream(own: Sequence[str], *, forwards: bool) -> tuple[str, ...]:
-    """The servers for names outside of a task that names these itself. One that `forwards` nothing, since its networks
-    have no way out, may ask those on its networks: they are asked from its namespace, unlike those on a loopback."""
+    """Return the upstream servers for a task whose spec lists `own`. A task with only internal networks (`forwards` is
+    false) may still use servers on those networks, because they are queried from its namespace; loopback servers are
+    dropped."""
     if forwards:
         return tuple(own) or (HOST,)
     return tuple(server for server in own if not _on_loopback(_endpoint(server)[0]))
@@ -474,7 +474,7 @@ def _send(client: Client, reply: bytes, sender: tuple[str, int]) -> None:
 
 
 def _endpoint(server: str) -> tuple[str, int, int]:
-    """(address, port, family) of `1.1.1.1`, `2606::1`, `fe80::1%eth0` or `1.1.1.1:5353`, `[2606::1]:5353`."""
+    """Parse `1.1.1.1`, `2606::1`, `fe80::1%eth0`, `1.1.1.1:5353` or `[2606::1]:5353` into (address, port, family)."""
     if server.startswith("["):
         host, _, port = server[1:].partition("]")
         return host, int(port.removeprefix(":") or 53), socket.AF_INET6
@@ -485,7 +485,8 @@ def _endpoint(server: str) -> tuple[str, int, int]:
 
 
 async def _connect(server: str, kind: int, netns: Path | None) -> socket.socket:
-    """A socket connected to the server, from the namespace (the host's for None and for loopback)."""
+    """Return a socket connected to the server from `netns`, or from the host's namespace if that is None or the server
+    is on loopback."""
     host, port, family = _endpoint(server)
 
     def make() -> socket.socket:
@@ -504,7 +505,7 @@ async def _connect(server: str, kind: int, netns: Path | None) -> socket.socket:
 
 
 async def _ask_udp(server: str, data: bytes, netns: Path | None) -> bytes:
-    """One query from a port of its own and under an id of its own, against forged answers."""
+    """Send one query with a new source port and a random id, to protect against forged answers."""
     loop = asyncio.get_running_loop()
     ident = secrets.token_bytes(2)
     with await _connect(server, socket.SOCK_DGRAM, netns) as item:

@@ -1,9 +1,8 @@
-"""The kernel's side of the node's networks: makes links, entries and packet rules agree with plans.
+"""Applies network plans to the kernel: links, forwarding entries and nftables rules.
 
-Blocking; called from worker threads. `change` and `repair` run one at a time (a lock), attaching tasks runs
-beside them. The namespace of the overlay networks survives the agent: the next one opens it again, reads what
-is there and goes on from it.
-"""
+All calls block and run in worker threads. A lock serializes `change` and `repair`; tasks are attached concurrently with
+them. The fabric (the namespace that holds the overlay networks) survives an agent restart: the next agent reopens it,
+reads its state and continues from there."""
 
 from __future__ import annotations
 
@@ -74,11 +73,11 @@ _TASK_SYSCTLS = {
 }
 _RESOLVER_RULES = resolver_rules.resolver_rules(RESOLVER, dns.RESOLVER_PORT)
 _NO_IPV6 = {"net/ipv6/conf/default/disable_ipv6": "1"}
-"""For links that are made later: the loopback keeps ::1."""
+"""Applies only to links created later, so the loopback keeps ::1."""
 
 
 class _Inside:
-    """What is held open in the fabric's namespace. Made by a thread that is in it."""
+    """The sockets and descriptors that stay open in the fabric's namespace. Must be created by a thread in it."""
 
     def __init__(self) -> None:
         self.route = netlink.Socket()
@@ -94,7 +93,7 @@ class _Inside:
 
 
 class Fabric:
-    """All links and rules of one agent. `prefix` tells agents of one machine apart."""
+    """All links and rules of one agent. `prefix` distinguishes agents on the same machine."""
 
     def __init__(self, directory: Path, *, node_id: str, addr: str, port: int, prefix: str) -> None:
         if not prefix.isalnum() or len(prefix) > _MAX_PREFIX:
@@ -102,7 +101,7 @@ class Fabric:
         try:
             ipaddress.ip_address(addr)
         except ValueError:
-            raise Invalid(f"data path address {addr!r}: give this node's IP address for VXLAN") from None
+            raise Invalid(f"data path address {addr!r}: specify this node's IP address for VXLAN") from None
         self._directory = directory
         self._path = directory / "fabric"
         self._port = port
@@ -113,19 +112,19 @@ class Fabric:
         self._lock = threading.Lock()
         self._leftovers = Leftovers()
         self._listing: tuple[Sequence[str], Sequence[str]] | None = None
-        """Both tables as the kernel lists them, where that is known to be as last written."""
+        """The kernel's listing of both tables, if it is known to match the last write."""
         self._state: Known | None = None
         """None until the first `change`."""
         self._exact = False
-        """Whether the kernel is known to be as `_state` says: not after a takeover, or a change that failed
-        half-way. The next one then goes by what it reads from the kernel."""
+        """Whether the kernel is known to match `_state`. It is false after a takeover or a partly failed change; the
+        next change then reads the kernel's state first."""
         self._in: _Inside | None = None
         self._out: HostSide | None = None
 
     # ------------------------------------------------------------------------------------ opening, closing
 
     def open(self) -> None:
-        """Take over the fabric of a former agent or make it. Raises Fatal for what the kernel lacks."""
+        """Take over a previous agent's fabric, or create it. Raises Fatal if the kernel lacks a feature."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._out = HostSide(self._directory, self._prefix)
         self.node = self._out.look(self.node)
@@ -145,7 +144,7 @@ class Fabric:
         self._host.join(self._path, self._inside.route, self._inside.descriptor)
 
     def close(self) -> None:
-        """Let go of everything open, once what is under way has ended; the kernel's state stays."""
+        """Wait for the current operation, then close all sockets. The kernel's state is kept."""
         with self._lock:
             self._close()
 
@@ -158,8 +157,8 @@ class Fabric:
         self._state, self._exact = None, False
 
     def remove(self) -> None:
-        """Remove every link, rule and namespace of the fabric, and the host's former forwarding comes back.
-        What a former agent left goes too, without `open` before."""
+        """Remove every link, rule and namespace of the fabric, and restore the host's forwarding setting. This also
+        cleans up after a previous agent, and does not need `open` first."""
         if self._in is None:
             self.open()
         with self._lock:
@@ -190,7 +189,7 @@ class Fabric:
         return self._out
 
     def end(self, number: int) -> Here:
-        """This node's end of a VXLAN, for a probe."""
+        """Return this node's VXLAN endpoint, for a probe."""
         return Here(number, self.node.addr, self._port, self.node.underlay_mtu)
 
     def refresh_mtu(self) -> bool:
@@ -225,23 +224,23 @@ class Fabric:
         )
 
     def machine_subnets(self) -> tuple[str, ...]:
-        """What the machine itself has routes to: a network of the same addresses would hide that from its tasks."""
+        """Return the subnets that the host has routes to. An overlapping network would hide them from its tasks."""
         return self._host.subnets()
 
     # ------------------------------------------------------------------------------------ networks, ports
 
     def agrees(self, networks: Mapping[str, NetworkPlan], ports: PortPlan) -> bool:
-        """Whether the kernel is known to be as `change` would make it. Not to be asked while that is at work."""
+        """Return whether the kernel is known to match these plans already. Do not call this while `change` is
+        running."""
         return self._exact and self._state == Known(networks={"": self._local, **networks}, ports=ports)
 
     def change(
         self, networks: Mapping[str, NetworkPlan], ports: PortPlan, plugs: Mapping[str, int]
     ) -> Mapping[str, str]:
-        """Make the kernel agree with these complete plans; only differences are touched. `plugs` are the veth
-        ends that tasks have, with the index of their bridge: looked at when the kernel has to be read.
+        """Apply these complete plans to the kernel, changing only what differs. `plugs` maps the tasks' veth ends to
+        their bridge's index, and is used when the kernel's state has to be read.
 
-        Returns the networks that could not be made or changed, with the reason; the next change tries again.
-        """
+        Returns the networks that could not be created or changed, with the reason. The next change retries them."""
         with self._lock:
             before, exact = self._state or Known(), self._exact
             self._exact, self._listing = False, None
@@ -261,8 +260,8 @@ class Fabric:
             return failed
 
     def _connect(self, networks: Mapping[str, NetworkPlan]) -> tuple[bool, dict[str, str]]:
-        """The tunnel to the nodes of all encrypted networks: whether it had to be made, and the networks that cannot
-        reach their other nodes, with the reason."""
+        """Set up the tunnel to the nodes of all encrypted networks. Returns whether it had to be created, and the
+        networks that cannot reach their other nodes, with the reason."""
         encrypted = {key: plan for key, plan in networks.items() if plan.encrypted}
         if not encrypted:
             self.tunnel.remove()
@@ -297,7 +296,7 @@ class Fabric:
         return failed
 
     def _make_network(self, plan: NetworkPlan) -> None:
-        """A network from nothing; when it cannot be made, nothing of it is left."""
+        """Create a network. On failure, everything created so far is removed."""
         self._inside.route.run(
             [link_messages.bridge(plan.bridge, index=plan.index, mac=plan.mac, mtu=plan.mtu)]
         )
@@ -328,7 +327,7 @@ class Fabric:
         except netlink.NetlinkError as exc:
             raise Conflict(
                 f"{exc}; another program or agent on this machine may use this id on UDP port {self._port}: "
-                "give one of them another data path port"
+                "give one of them a different data path port"
             ) from exc
         self._inside.route.run(link_messages.enslave(plan.vxlan_index, plan.index, suppress=True))
 
@@ -340,7 +339,7 @@ class Fabric:
         self._inside.route.run(messages)
 
     def _write_tables(self, state: Known) -> None:
-        """Both tables from nothing, each in one transaction: connections notice nothing."""
+        """Rewrite the fabric's and the host's tables, each in one transaction so that connections are not affected."""
         base = nft.fabric_base(self.node.fabric_address, self.node.host_address)
         rules = whole_ruleset(state) if state.networks else merge([self._local.rules])
         rules6 = merge([*(plan.rules6 for plan in state.networks.values()), state.ports.fabric6])
@@ -351,7 +350,8 @@ class Fabric:
         self._host.write(state.ports)
 
     def use_port(self, port: int) -> None:
-        """Have networks on another UDP port: they are cut off from other nodes until the next change or repair."""
+        """Switch the networks to another UDP port. They are cut off from other nodes until the next change or
+        repair."""
         with self._lock:
             self._port = port
             self.tunnel.use_port(port + 1)
@@ -364,19 +364,19 @@ class Fabric:
     # ------------------------------------------------------------------------------------------- repair
 
     def repair(self, plugs: Mapping[str, int]) -> Sequence[str]:
-        """Read what the kernel holds, correct what is not as it was last told; returns what was corrected."""
+        """Read the kernel's state, correct any drift from the last plans, and return what was corrected."""
         with self._lock:
             if self._state is None:
                 return ()
             found, failed = self._reconcile(self._state, plugs)
             self._exact = not failed
-            fixed = [*found, *(f"network {key} cannot be made: {why}" for key, why in failed.items())]
+            fixed = [*found, *(f"network {key} cannot be created: {why}" for key, why in failed.items())]
             before = self._list_tables()
             if self._listing is None or before != self._listing:
                 self._write_tables(self._state)
                 self._listing = self._list_tables()
                 changed = zip(("fabric", "host"), before, self._listing, strict=True)
-                fixed += [f"packet rules of {name}" for name, was, now in changed if was != now]
+                fixed += [f"nftables rules of the {name}" for name, was, now in changed if was != now]
             return fixed
 
     def _list_tables(self) -> tuple[Sequence[str], Sequence[str]]:
@@ -385,8 +385,8 @@ class Fabric:
         return fabric, self._host.listing()
 
     def _reconcile(self, wanted: Known, plugs: Mapping[str, int]) -> tuple[Sequence[str], Mapping[str, str]]:
-        """Links, addresses and entries as in `wanted`, by reading the kernel's own: what was corrected, and
-        the networks that could not be made, with the reason."""
+        """Read the kernel's links, addresses and entries, and make them match `wanted`. Returns what was corrected, and
+        the networks that could not be created, with the reason."""
         self._join()
         route = self._inside.route
         links = {link.index: link for link in route.links()}
@@ -413,7 +413,7 @@ class Fabric:
         return fixed, failed
 
     def _reconcile_plugs(self, plugs: Mapping[str, int]) -> Sequence[str]:
-        """Tasks' veth ends back under their bridges: a bridge that was made anew has lost them."""
+        """Reattach tasks' veth ends to their bridges, which is needed after a bridge was recreated."""
         links = self._inside.route.links()
         bridges = {link.index for link in links if link.kind == "bridge"}
         fixed: list[str] = []
@@ -429,7 +429,8 @@ class Fabric:
     def _reconcile_network(
         self, plan: NetworkPlan, links: Mapping[int, netlink.Link], actual: Actual
     ) -> Sequence[str]:
-        """One network; a VXLAN device of another endpoint (its MAC tells) or way (its name) is made anew."""
+        """Reconcile one network. The VXLAN device is recreated if its MAC shows another endpoint, or its name another
+        encryption setting."""
         route = self._inside.route
         vxlan = links.get(plan.vxlan_index) if plan.vxlan else None
         same = vxlan is not None and (vxlan.mac, vxlan.name) == (plan.mac, plan.vxlan)
@@ -442,7 +443,7 @@ class Fabric:
         fixed: list[str] = []
         found = actual.plan(plan)
         if links[plan.index].mac != plan.mac or not links[plan.index].up:
-            # The kernel forgets a link's neighbours when its MAC changes.
+            # The kernel flushes a link's neighbours when its MAC changes.
             found = replace(found, neighbours=frozenset(), peers=frozenset())
             route.run([link_messages.link_mac(plan.index, plan.mac)])
             fixed.append(f"link {plan.bridge}")
@@ -464,7 +465,7 @@ class Fabric:
         return bool(self._leftovers)
 
     def flush(self) -> None:
-        """Forget the connections that former changes left leading to nobody."""
+        """Delete the tracked connections that earlier changes made stale."""
         with self._lock:
             if self._in is not None and self._out is not None:
                 self._leftovers.forget(self._in.memory, self._out.memory)
@@ -472,16 +473,16 @@ class Fabric:
     # -------------------------------------------------------------------------------------------- tasks
 
     def attach(self, task_id: str, path: Path, plan: TaskPlan) -> dns.Sockets:
-        """Make the task's namespace with all that is in it. Nothing is left behind by a failure."""
+        """Create and configure the task's namespace. A failure leaves nothing behind."""
         if namespaces.held(path):
             sockets = self._resume(path, plan)
             if sockets is not None:
                 return sockets
             namespaces.drop(path)
-        return namespaces.create(path, lambda: self._furnish(task_id, plan))
+        return namespaces.create(path, lambda: self._configure_namespace(task_id, plan))
 
-    def _furnish(self, task_id: str, plan: TaskPlan) -> dns.Sockets:
-        """In the new namespace: sysctls, resolver sockets, links, addresses and routes."""
+    def _configure_namespace(self, task_id: str, plan: TaskPlan) -> dns.Sockets:
+        """Set up sysctls, resolver sockets, links, addresses and routes in the new namespace."""
         namespaces.write_sysctls(_TASK_SYSCTLS if plan.ipv6 else _TASK_SYSCTLS | _NO_IPV6)
         with contextlib.closing(netlink.Socket(netlink.NETLINK_NETFILTER)) as rules:
             rules.transaction(_RESOLVER_RULES)
@@ -492,7 +493,7 @@ class Fabric:
         return dns.open_sockets()
 
     def _plug(self, task_id: str, plan: TaskPlan) -> None:
-        """One veth per interface, from the fabric into the calling thread's namespace."""
+        """Create one veth per interface, from the fabric into the calling thread's namespace."""
         if not plan.interfaces:
             return
         with namespaces.opened(namespaces.CURRENT) as descriptor:
@@ -521,11 +522,11 @@ class Fabric:
         new: Mapping[int, Interface],
         links: Sequence[Interface],
     ) -> None:
-        """Take links away from a task that runs, and give it `new` ones, by position; `links` are all that it has then.
-        The way out is that of the links."""
+        """Remove the interfaces at the positions `gone` from a running task, and add the `new` ones. `links` are all
+        its interfaces afterwards, and determine its default routes."""
         old = [
             veth_name(task_id, position) for position in (*gone, *new)
-        ]  # new ones may be left of an attempt
+        ]  # a failed attempt may have left new ones
         self._inside.route.run([link_messages.link_delete(name=name) for name in old])
 
         def connect() -> None:
@@ -555,7 +556,7 @@ class Fabric:
         namespaces.inside(path, connect)
 
     def _resume(self, path: Path, plan: TaskPlan) -> dns.Sockets | None:
-        """The sockets of a namespace that an attach before this one finished; None when it did not."""
+        """Return resolver sockets for a namespace that an earlier attach completed, or None if it is incomplete."""
 
         def look() -> dns.Sockets | None:
             with contextlib.closing(netlink.Socket()) as inner:
@@ -567,7 +568,7 @@ class Fabric:
         return namespaces.inside(path, look)
 
     def adopt(self, path: Path) -> dns.Sockets:
-        """The resolver's sockets of a running task that a former agent attached."""
+        """Open the resolver sockets of a running task that a previous agent attached."""
         return namespaces.inside(path, dns.open_sockets)
 
 

@@ -1,4 +1,4 @@
-"""What turns one state of the fabric into another: netlink's messages, and changes of the packet rules."""
+"""Computes the netlink messages and nftables changes that turn one state of the fabric into another."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def whole_ruleset(state: Known) -> Ruleset:
 
 
 def bare(plan: NetworkPlan) -> NetworkPlan:
-    """The plan with its links alone."""
+    """Return the plan with only its links, without addresses or entries."""
     nothing = frozenset[tuple[str, str]]()
     return replace(
         plan,
@@ -41,7 +41,8 @@ def bare(plan: NetworkPlan) -> NetworkPlan:
 
 
 def rule_changes(old: Known, new: Known) -> str:
-    """By network, since one has no chain or element in common with another."""
+    """Return the nftables commands from `old` to `new`. Networks are compared one by one, because they share no chains
+    or elements."""
     parts: list[str] = []
     for before, after in changed_networks(old, new):
         parts.append(nft.change(FAMILY_TABLE, before.rules, after.rules))
@@ -54,14 +55,14 @@ def rule_changes(old: Known, new: Known) -> str:
 
 
 def any_lost(state: Known) -> bool:
-    """Whether a task of some network is lost with its node."""
+    """Return whether any network has a task on a lost node."""
     return any(
         rules.elements.get("lost") for plan in state.networks.values() for rules in (plan.rules, plan.rules6)
     )
 
 
 def network_changes(old: NetworkPlan, new: NetworkPlan) -> list[netlink.Message]:
-    """Messages that turn a network's entries from `old` into `new`: additions first."""
+    """Return the messages that turn a network's entries from `old` into `new`, additions first."""
     index = new.index
     messages = [route_messages.address(index, cidr) for cidr in _by_prefix(new.addresses - old.addresses)]
     if old.mtu != new.mtu:
@@ -99,7 +100,7 @@ def network_changes(old: NetworkPlan, new: NetworkPlan) -> list[netlink.Message]
 
 
 def _by_prefix(cidrs: frozenset[str]) -> list[str]:
-    """Gateways before VIPs: the first address is the one that the bridge itself speaks with."""
+    """Sort gateways before VIPs, because the bridge uses its first address as its source address."""
     return sorted(cidrs, key=lambda cidr: (int(cidr.partition("/")[2]), cidr))
 
 
@@ -127,7 +128,7 @@ def task_veth(task_id: str, position: int, interface: Interface, descriptor: int
 
 
 def task_messages(plan: TaskPlan) -> list[netlink.Message]:
-    """Everything inside a task's namespace, but the links themselves."""
+    """Return the messages that configure a task's namespace once its links exist."""
     messages = [link_messages.link_up(1)]
     for interface in plan.interfaces:
         messages.append(link_messages.link_up(interface.index))

@@ -1,4 +1,4 @@
-"""What the kernel has of the fabric, read back."""
+"""Reads the fabric's current state from the kernel."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from node_agent.network.plan.overlay import NetworkPlan
 
 @dataclass(frozen=True, slots=True)
 class Actual:
-    """What the kernel holds, as dumped."""
+    """The fabric's state, as dumped by the kernel."""
 
     addresses: Sequence[tuple[int, str]]
     neighbours: Sequence[tuple[int, str, str]]
@@ -20,7 +20,8 @@ class Actual:
     mtus: Mapping[int, int]
 
     def plan(self, wanted: NetworkPlan) -> NetworkPlan:
-        """`wanted` with the entries that are really there. Routes cannot be told: they are set again."""
+        """Return `wanted` with only the entries that actually exist. Routes are not read, so they are always set
+        again."""
         present = {mark for mark, table in self.marks if mark == table}
         entries = {(ip, mac) for index, ip, mac in self.neighbours if index == wanted.index}
         peers = frozenset(
@@ -39,7 +40,7 @@ class Actual:
 
 
 def _assigned(cidr: str) -> bool:
-    """Not the link-local address that IPv6 gives itself."""
+    """Return false for the link-local address that IPv6 assigns automatically."""
     return not cidr.startswith("fe80:")
 
 

@@ -1,8 +1,7 @@
-"""Others' firewalls, which may stop what is forwarded to containers and from them.
+"""Opens other firewalls that would block forwarded container traffic.
 
-A packet has to pass every table of the kernel, so ours cannot accept it for another: the rule that lets it through has
-to be in theirs.
-"""
+A packet must pass every nftables table, so an accept rule in our table cannot override a drop in another. The rule has
+to be added to the other table."""
 
 from __future__ import annotations
 
@@ -18,15 +17,15 @@ _CHAINS = (
     ("ip6 filter", "FORWARD", "policy drop"),
     ("inet firewalld", "filter_FORWARD", "reject"),
 )
-"""Chains that may stop forwarded packets, and how to tell that they do: iptables', as Docker and ufw set it up, and
-firewalld's."""
+"""The chains that may block forwarded packets, each with the text that shows that it does: those of iptables (as Docker
+and ufw set them up) and firewalld."""
 _FIREWALLD = "inet firewalld"
 _ZONE = "trusted"
-"""firewalld's own zone whose links may send everywhere."""
+"""The built-in firewalld zone whose interfaces may send anywhere."""
 
 
 def let_through(rules: nft.Nft, link: str) -> None:
-    """Have them pass all that comes from and goes to the link. Idempotent."""
+    """Make other firewalls accept all traffic from and to the link. Idempotent."""
     for table, chain, sign in _CHAINS:
         listing = rules.listing_of_chain(table, chain)
         if sign not in listing or f'"{link}"' in listing:
@@ -40,11 +39,11 @@ def let_through(rules: nft.Nft, link: str) -> None:
         except nft.NftError as exc:
             if table == _FIREWALLD and (_in_zone(rules, link) or _firewall_cmd(f"--add-interface={link}")):
                 continue
-            _log.warning("published ports and ways out may be cut by %s: %s", table, exc)
+            _log.warning("published ports and outbound connections may be blocked by %s: %s", table, exc)
 
 
 def leave(rules: nft.Nft, link: str) -> None:
-    """Take back what `let_through` did."""
+    """Undo `let_through`."""
     for table, chain, _ in _CHAINS:
         for handle in rules.handles(table, chain, f'"{link}" accept'):
             rules.run(f"delete rule {table} {chain} handle {handle}")
@@ -53,8 +52,8 @@ def leave(rules: nft.Nft, link: str) -> None:
 
 
 def _in_zone(rules: nft.Nft, link: str) -> bool:
-    """Whether firewalld knows the link. Since 2.2 it owns its table (`NftablesTableOwner`): the kernel lets nobody else
-    change that, so it has to be asked."""
+    """Return whether the link is in a firewalld zone. Since 2.2 firewalld owns its table (`NftablesTableOwner`), so
+    changes must go through `firewall-cmd`."""
     return any(f'"{link}"' in line for line in rules.listing(_FIREWALLD))
 
 

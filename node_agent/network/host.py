@@ -1,4 +1,5 @@
-"""What the agent changes of the machine around it, and how that was before: forwarding, bridges, limits."""
+"""The host settings that the agent changes, and their previous values: forwarding, bridge filtering and neighbour
+limits."""
 
 from __future__ import annotations
 
@@ -16,14 +17,14 @@ from pyswarm.validation.lan_networks import MODES
 
 SYSCTLS = Path("/proc/sys/net")
 _NEIGHBOURS = {"gc_thresh1": 8192, "gc_thresh2": 49152, "gc_thresh3": 65536}
-"""Neighbours that the kernel keeps, for all namespaces together: a thousand by default, which is one network of some
-thirty tasks that all talk to each other. As in Docker Swarm."""
+"""The size of the neighbour table, which all namespaces share. The default of about 1,000 is filled by some thirty
+tasks that all talk to each other. These values are Docker Swarm's."""
 
 
 def load_bridge_filter(bridge: Path = SYSCTLS / "bridge") -> None:
-    """Load the one kernel module that nothing else would load on its own; if it cannot be, the sysctl that the fabric
-    writes next says so. It begins with filtering what the machine's own bridges carry, where a firewall for the
-    machine would cut off virtual machines: not for our sake."""
+    """Load br_netfilter, the only needed module that is not loaded automatically. If that fails, the fabric's next
+    sysctl write reports it. Loading it turns on filtering for the host's own bridges, where a host firewall would cut
+    off virtual machines, so that is turned off again."""
     if bridge.exists():
         return
     with contextlib.suppress(OSError, subprocess.SubprocessError):
@@ -34,7 +35,7 @@ def load_bridge_filter(bridge: Path = SYSCTLS / "bridge") -> None:
 
 
 def raise_neighbour_limits(sysctls: Path = SYSCTLS) -> None:
-    """Never lowers one. They are the machine's: a namespace has none."""
+    """Raise the neighbour table limits, never lowering one. They apply to the whole machine, not per namespace."""
     for family, (name, least) in itertools.product(("ipv4", "ipv6"), reversed(_NEIGHBOURS.items())):
         path = sysctls / family / "neigh" / "default" / name
         with contextlib.suppress(OSError, ValueError):
@@ -43,14 +44,14 @@ def raise_neighbour_limits(sysctls: Path = SYSCTLS) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    """Of a file that is there."""
+    """Write to an existing file."""
     with path.open("r+") as file:
         file.write(text)
 
 
 def lan_kinds() -> Sequence[str]:
-    """The kinds of link to the machine's own networks that its kernel has: asked for one on no link, it misses that, or
-    does not know what is wanted."""
+    """Return which of macvlan and ipvlan the kernel supports. Each is tested by creating a link without a parent, which
+    fails with ENODEV only if the kind is supported."""
     found: list[str] = []
     with contextlib.closing(netlink.Socket()) as route, Path("/proc/self/ns/net").open() as here:
         for kind, modes in MODES.items():
@@ -64,11 +65,11 @@ def lan_kinds() -> Sequence[str]:
 
 
 class Forwarding:
-    """The machine's forwarding of one family: turned on, since published ports and ways out need it, and no more opened
-    by that than they."""
+    """Enables IP forwarding for one address family, which published ports and outbound connections need, without
+    exposing anything else."""
 
     def __init__(self, directory: Path, *, v6: bool = False, sysctls: Path = SYSCTLS) -> None:
-        """`directory` is where it is written down how it was."""
+        """`directory` stores the previous settings."""
         self._v6 = v6
         self._before = directory / ("ip6_forward" if v6 else "ip_forward")
         self._closed = directory / ("not_forwarded6" if v6 else "not_forwarded")
@@ -78,12 +79,12 @@ class Forwarding:
 
     @property
     def on(self) -> bool:
-        """Whether it was turned on by us, or found on when we needed it."""
+        """Whether we have enabled forwarding, or found it enabled when we needed it."""
         return self._before.exists()
 
     def turn_on(self, links: Iterable[Link]) -> None:
-        """`links` are the machine's, without ours."""
-        if self._v6 and not self._conf.exists():  # nor does anybody else here speak it
+        """Enable forwarding. `links` are the host's links, without ours."""
+        if self._v6 and not self._conf.exists():  # IPv6 is disabled on this machine
             return
         if not self._before.exists():
             before = self._switch.read_text()
@@ -96,8 +97,8 @@ class Forwarding:
             self._switch.write_text("1")
 
     def _heed_advertisements(self) -> None:
-        """A machine that forwards IPv6 ignores what routers advertise, its own way out among it, unless told to heed it
-        all the same (accept_ra of 2)."""
+        """Set accept_ra to 2 where it was 1. Otherwise enabling IPv6 forwarding would make the host ignore router
+        advertisements and lose its default route."""
         heeding = [path for path in sorted(self._conf.glob("*/accept_ra")) if path.read_text().strip() == "1"]
         self._heeding.write_text("\n".join(path.parent.name for path in heeding))
         for path in heeding:
@@ -105,14 +106,15 @@ class Forwarding:
 
     @property
     def closed(self) -> Sequence[str]:
-        """Pairs of links, in nftables' words, between which the machine forwarded nothing before: all that there were
-        when forwarding was turned on. Who adds links later (other containers, virtual machines, VPNs) wants it on."""
+        """The pairs of links, in nftables syntax, between which forwarding stays blocked: all that existed when we
+        enabled it. Links added later (by other container engines, virtual machines or VPNs) need forwarding, so they
+        are not blocked."""
         with contextlib.suppress(FileNotFoundError):
             return self._closed.read_text().splitlines()
         return ()
 
     def restore(self, *, others: bool) -> None:
-        """Bring the former value back, unless `others` of this machine go on."""
+        """Restore the previous setting, unless `others` (other agents on this machine) still need forwarding."""
         with contextlib.suppress(FileNotFoundError):
             before = self._before.read_text()
             if not others:
@@ -132,7 +134,8 @@ class Forwarding:
 
 
 def _pairs(links: Iterable[Link]) -> list[str]:
-    """A bridge with itself is left out: what it carries passes for forwarded where br_netfilter is on."""
+    """Return every pair of links except a bridge with itself, because with br_netfilter, bridged traffic counts as
+    forwarded."""
     found = sorted((link for link in links if link.name != "lo"), key=lambda link: link.name)
     return [
         f'"{one.name}" . "{other.name}"'

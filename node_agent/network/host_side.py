@@ -1,5 +1,5 @@
-"""What the fabric needs on the machine's own side: the link that joins the two, and the rules and the forwarding behind
-published ports and ways out."""
+"""The host's side of the fabric: the transit link between them, and the nftables rules and forwarding for published
+ports and outbound connections."""
 
 from __future__ import annotations
 
@@ -20,17 +20,18 @@ from pyswarm.errors import Unavailable
 from pyswarm.validation.lan_networks import MODES
 
 TRANSIT_INDEX = 2
-"""Of the transit's end in the fabric."""
+"""The interface index of the transit's end in the fabric."""
 RULE_PRIORITY = 100
 DEFAULT_MTU = 1500
 _LINK_LOCAL = ("fe80:", "169.254.")
 
 
 class HostSide:
-    """Made by a thread in the machine's own namespace. The kernel's state stays when this is closed."""
+    """Manages the host's side. Must be created by a thread in the host's namespace. Closing it keeps the kernel's
+    state."""
 
     def __init__(self, directory: Path, prefix: str) -> None:
-        """`directory` is where it is written down how the machine was."""
+        """`directory` stores the host's previous settings."""
         self._prefix = prefix
         self._link = f"{prefix}-{TRANSIT}"
         self._table = f"pyswarm_{prefix}"
@@ -47,7 +48,8 @@ class HostSide:
         self.memory.close()
 
     def remove(self) -> None:
-        """Remove link and rules; the machine forwards as before, but where another agent's networks go on."""
+        """Remove the link and the rules, and restore the forwarding setting unless another agent's networks still need
+        it."""
         self.route.run([link_messages.link_delete(name=self._link)])
         self._nft.delete([f"ip {self._table}", f"ip6 {self._table}"])
         firewalls.leave(self._nft, self._link)
@@ -57,8 +59,9 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the machine
 
     def look(self, node: Node) -> Node:
-        """The node with the MTU of the link that carries its VXLAN endpoint (1500 when none does, or it is the
-        loopback), and free addresses for the transit (those it has, if it is there already)."""
+        """Return the node with its underlay MTU and transit addresses. The MTU is that of the link with its VXLAN
+        endpoint (1500 if there is none, or it is the loopback). An existing transit keeps its addresses; otherwise free
+        ones are chosen."""
         links = {link.index: link for link in self.route.links()}
         own, taken = "", list[str]()
         for index, cidr in self.route.addresses():
@@ -86,7 +89,7 @@ class HostSide:
         return min((k.mtu for k in self.route.links() if k.index in holders and k.name != "lo"), default=0)
 
     def subnets(self) -> tuple[str, ...]:
-        """What the machine itself has routes to."""
+        """Return the subnets that the host has routes to."""
         ours = {link.index for link in self.route.links() if link.name == self._link}
         found = {subnet for index, subnet in self.route.subnets() if index not in ours}
         return tuple(sorted(subnet for subnet in found if not subnet.startswith(_LINK_LOCAL)))
@@ -94,8 +97,9 @@ class HostSide:
     # ------------------------------------------------------------------------------------ the transit
 
     def join(self, fabric: Path, inner: netlink.Socket, descriptor: int) -> None:
-        """The link between machine and fabric, with its addresses, routes and rules: idempotent. `inner` speaks with
-        the kernel in the fabric's namespace, which `fabric` and `descriptor` stand for."""
+        """Create the transit link between the host and the fabric, with its addresses, routes and rules. Idempotent.
+        `inner` is a netlink socket in the fabric's namespace; `fabric` and `descriptor` are that namespace's path and
+        descriptor."""
         outside = {link.name: link for link in self.route.links()}
         if (self._link in outside) != (TRANSIT in {link.name for link in inner.links()}):
             self.route.run([link_messages.link_delete(name=self._link)])
@@ -130,7 +134,7 @@ class HostSide:
             self._join6(index, fabric, inner)
 
     def _join6(self, index: int, fabric: Path, inner: netlink.Socket) -> None:
-        """The same for IPv6; `index` is that of the machine's end."""
+        """Configure the transit for IPv6. `index` is that of the host's end."""
         key = "net/ipv6/conf/{}/disable_ipv6"
         namespaces.write_sysctls({key.format(self._link): "0"})
         namespaces.inside(fabric, lambda: namespaces.write_sysctls({key.format(TRANSIT): "0"}))
@@ -153,8 +157,8 @@ class HostSide:
         for interface, lan in wanted:
             if lan.parent not in links:
                 raise Unavailable(
-                    f"this node has no link {lan.parent}, on which the {lan.kind} network is: make one, or constrain "
-                    "the service to nodes that have it"
+                    f"this node has no interface {lan.parent}, the parent of the {lan.kind} network: create "
+                    "it, or constrain the service to nodes that have it"
                 )
             message = link_messages.lan_link(
                 kind=lan.kind,
@@ -172,16 +176,16 @@ class HostSide:
 
     @property
     def forwards6(self) -> bool:
-        """Whether the machine forwards IPv6 for tasks. Where no network needs it, it is left alone."""
+        """Whether the host forwards IPv6 for tasks. That is enabled only when a network needs it."""
         return self._forwarding6.on
 
     def forward(self, *, v6: bool = False) -> None:
-        """Have the machine forward; for IPv6, where it has that, `join` and `write6` come after."""
+        """Enable forwarding on the host. For IPv6, call `join` and `write6` afterwards."""
         links = [link for link in self.route.links() if link.name != self._link]
         (self._forwarding6 if v6 else self._forwarding).turn_on(links)
 
     def write(self, ports: PortPlan) -> None:
-        """The tables from nothing, each in one transaction."""
+        """Rewrite the host's tables, each in one transaction."""
         closed = self._forwarding.closed
         base = nft.host_base(self._table, self._link, self._node.host_address, closed)
         self._nft.run(nft.replace(f"ip {self._table}", base, ports.host))
@@ -199,5 +203,5 @@ class HostSide:
             self._nft.run(nft.change(f"ip6 {self._table}", old.host6, new.host6))
 
     def listing(self) -> Sequence[str]:
-        """The tables as the kernel has them."""
+        """Return the kernel's listing of the host's tables."""
         return [line for family in ("ip", "ip6") for line in self._nft.listing(f"{family} {self._table}")]

@@ -1,4 +1,4 @@
-"""rtnetlink messages that make, change and delete a machine's links. Each is sent by `netlink.Socket.run`."""
+"""Builds rtnetlink messages that create, change and delete links. Send them with `netlink.Socket.run`."""
 
 from __future__ import annotations
 
@@ -38,22 +38,23 @@ def _new_link(attributes: bytes, *, up: bool, what: str, index: int = 0, create:
 
 
 def bridge(name: str, *, index: int, mac: str, mtu: int) -> Message:
-    """A bridge that is up, without STP, forward delay and multicast snooping."""
+    """Create a bridge that is up, with STP, forward delay and multicast snooping disabled."""
     data = attr(1, u32(0)) + attr(5, u32(0)) + attr(23, b"\0")
     body = attr(3, name_bytes(name)) + attr(1, mac_bytes(mac)) + attr(4, u32(mtu)) + _info("bridge", data)
     return _new_link(body, up=True, what=f"add bridge {name}", index=index)
 
 
 _OUTER_PORTS = 49152, 49152 + 256
-"""From which VXLAN's packets come, one for all of a connection: enough to spread them over queues and ways. Were it any
-port, each connection in an overlay took another two entries in the machine's table of connections, which has an end."""
+"""The source port range of VXLAN packets; each inner connection uses one port. It is large enough to spread traffic
+over queues and paths. With the full range, each overlay connection would add two entries to the host's limited
+conntrack table."""
 
 
 def vxlan(
     name: str, *, index: int, vni: int, port: int, local: str, mtu: int, netns: int, mac: str
 ) -> Message:
-    """A VXLAN device whose outer packets travel in the namespace of the socket that sends this message, and
-    which itself appears in `netns` (a descriptor): nothing is learned, nothing is flooded."""
+    """Create a VXLAN device in `netns` (a descriptor), without learning or flooding. Its outer packets use the
+    namespace of the socket that sends this message."""
     data = attr(1, u32(vni)) + attr(7, b"\0") + attr(15, struct.pack("!H", port))
     data += attr(10, struct.pack("!HH", *_OUTER_PORTS))
     if local:
@@ -71,20 +72,20 @@ def vxlan(
 
 
 def wireguard(name: str) -> Message:
-    """A WireGuard device, down, whose own packets travel in the namespace of the socket that sends this message,
-    wherever it is moved. EOPNOTSUPP when the kernel has none."""
+    """Create a WireGuard device, down. Its outer packets use the namespace of the socket that sends this message, even
+    after it is moved. Fails with EOPNOTSUPP if the kernel has no WireGuard."""
     return _new_link(attr(3, name_bytes(name)) + _info("wireguard"), up=False, what=f"add wireguard {name}")
 
 
 def link_move(name: str, netns: int) -> Message:
-    """Move a link into a namespace (a descriptor); it is down there."""
+    """Move a link into a namespace (a descriptor), which sets it down."""
     body = attr(3, name_bytes(name)) + attr(28, u32(netns))
     return _new_link(body, up=False, what=f"move link {name}", create=False)
 
 
 def enslave(index: int, master: int, *, suppress: bool = False) -> Sequence[Message]:
-    """Put a link under a bridge and up; with `suppress` the bridge answers ARP for what lies behind it, and
-    neither learns from it nor floods unknown destinations into it."""
+    """Attach a link to a bridge and set it up. With `suppress`, the bridge answers ARP for addresses behind the link,
+    and neither learns from it nor floods unknown destinations to it."""
     messages = [_new_link(attr(10, u32(master)), up=True, what=f"enslave {index}", index=index, create=False)]
     if suppress:
         port = attr(32, b"\1") + attr(8, b"\0") + attr(9, b"\0") + attr(27, b"\0")
@@ -103,8 +104,8 @@ def veth(
     peer_mac: str = "",
     peer_index: int = 0,
 ) -> Message:
-    """A pair: this end (up, under `master`) in the socket's namespace, the peer in `peer_netns`, down: the
-    kernel refuses to open it (ENOTCONN) before its other end exists."""
+    """Create a veth pair. This end is up, attached to `master`, in the socket's namespace. The peer is in `peer_netns`
+    and down, because the kernel refuses to bring it up (ENOTCONN) before the other end exists."""
     other = LINK.pack(0, 0, 0, peer_index, 0, 0) + attr(3, name_bytes(peer)) + attr(28, u32(peer_netns))
     other += attr(4, u32(mtu)) + _QUEUES
     if peer_mac:
@@ -140,8 +141,8 @@ def link_rename(index: int, name: str) -> Message:
 
 
 def hairpin(name: str) -> Message:
-    """Let a bridge port get back what came from it: a task that its own VIP leads to itself needs it, since
-    br_netfilter bridges translated packets."""
+    """Enable hairpin mode on a bridge port. A task needs it when its own VIP routes back to it, because br_netfilter
+    bridges translated packets."""
     body = attr(3, name_bytes(name)) + attr(18, attr(4, b"bridge") + attr(5, attr(4, b"\1")))
     return _new_link(body, up=True, what=f"hairpin mode of {name}", create=False)
 

@@ -1,4 +1,4 @@
-"""Which servers of this node's tasks take IPv6 clients: many listen at IPv4 alone."""
+"""Finds out which of this node's tasks listen on IPv6, since many listen only on IPv4."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ from node_agent.task.readiness import open_ports
 
 
 class Listening:
-    """Looks into the tasks' namespaces; blocking."""
+    """Reads the listening sockets in the tasks' namespaces. Blocking."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
         self._open: frozenset[Server] = frozenset()
-        """Found before: a server keeps to its families."""
+        """Servers that were already found listening on IPv6, which is assumed not to change."""
 
     def at_ipv6(self, servers: Iterable[Server]) -> Sequence[Server]:
-        """Those that listen at their port."""
+        """Return the servers that listen on their port over IPv6."""
         wanted = list(servers)
         ports = {
-            (task_id, protocol): self._look(task_id, protocol)
+            (task_id, protocol): self._ipv6_ports(task_id, protocol)
             for task_id, protocol in {(s.task_id, s.protocol) for s in wanted if s not in self._open}
         }
         found = [s for s in wanted if s in self._open or s.port in ports[s.task_id, s.protocol]]
         self._open = frozenset(found)
         return found
 
-    def _look(self, task_id: str, protocol: str) -> frozenset[int]:
+    def _ipv6_ports(self, task_id: str, protocol: str) -> frozenset[int]:
         netns = self._paths.netns(task_id)
         if protocol not in ("tcp", "udp") or not namespaces.held(netns):
             return frozenset()

@@ -1,8 +1,7 @@
-"""The node's end of the overlay networks: `NetworkPort` over the fabric, the packet rules and the resolvers.
+"""Implements `NetworkPort`, the node's side of overlay networking, with the fabric, nftables rules and DNS resolvers.
 
-What must survive the agent is kept by the kernel (namespaces, links, rules) and, where the kernel cannot tell
-it, in one small file per task (`records/`): a node-local address and host-mode ports in use.
-"""
+State that must survive an agent restart is kept in the kernel (namespaces, links, rules). The rest, a task's node-local
+address and host-mode ports, is in one small file per task (`records/`)."""
 
 from __future__ import annotations
 
@@ -42,11 +41,10 @@ _REPAIR_PAUSE = 1.0
 
 
 class NetworkManager:
-    """Networks, VIPs, names and published ports of one agent; implements `NetworkPort`.
+    """Manages one agent's networks, VIPs, DNS names and published ports. Implements `NetworkPort`.
 
-    `prefix` (letters and digits) names what the agent owns in the host's namespace: one link and one nftables
-    table. All else is in namespaces of its own under `paths.run`.
-    """
+    `prefix` (letters and digits) names what the agent owns in the host's namespace: one link and one nftables table.
+    Everything else is in its own namespaces under `paths.run`."""
 
     def __init__(
         self,
@@ -73,7 +71,7 @@ class NetworkManager:
         self._tables: dict[str, NetworkTable] = {}
         self._plans: dict[str, overlay.NetworkPlan] = {}
         self._gone: dict[str, tuple[str, ...]] = {}
-        """By network: addresses that tasks had until lately."""
+        """By network: the addresses of recently removed tasks."""
         self._ingress: tuple[IngressPort, ...] = ()
         self._tasks: Mapping[str, Task] = {}
         self._claims = PortClaims()
@@ -82,17 +80,17 @@ class NetworkManager:
         self._listening = Listening(paths)
         self._changing = asyncio.Lock()
         self._ready: frozenset[str] = frozenset()
-        """Networks that the kernel has."""
+        """The networks that exist in the kernel."""
         self._kernel_failures: Mapping[str, str] = {}
         self._plan_failures: dict[str, str] = {}
         self._unreached: dict[str, Sequence[str]] = {}
-        """Nodes that encrypted networks cannot send to: said once."""
+        """The nodes that encrypted networks cannot reach, kept so that the warning is logged once."""
         self.wireguard_key = ""
-        """Public key of this node's end of encrypted networks, for the managers; "" while WireGuard is missing."""
+        """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
         self._told: frozenset[str] = frozenset()
-        """Networks of the last `apply`; others are kept only for tasks that are still attached."""
+        """The networks of the last `apply`. Others are kept only while a task is still attached."""
         self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
-        """Attachments under way in a thread: they go on when their caller is cancelled."""
+        """Attachments in progress in a thread. They continue even if their caller is cancelled."""
         self._adopted = False
         self._repair_interval = repair_interval
         self._flushing: asyncio.Task[None] | None = None
@@ -107,8 +105,8 @@ class NetworkManager:
     # --------------------------------------------------------------------------------------- life cycle
 
     async def start(self) -> None:
-        """Take over a former agent's fabric, or make it. What running tasks use goes on unchanged until the
-        first `apply`, which brings everything up to date and removes what belongs to no task."""
+        """Take over a previous agent's fabric, or create it. Running tasks are unaffected until the first `apply`,
+        which updates everything and removes what belongs to no task."""
         await asyncio.to_thread(self._open)
         self._plans[""] = overlay.local_plan(self._fabric.node)
         if self._repair_interval and self._repairing is None:
@@ -130,19 +128,19 @@ class NetworkManager:
         self._attached.load()
 
     async def renew_wireguard_key(self, now: float, lifetime: float) -> bool:
-        """Look whether WireGuard is there now, and take a new key where the present one is older than `lifetime`
-        seconds; returns whether the managers have to be told of another `wireguard_key`. The former one stays in
-        force until they have told the other nodes."""
+        """Check again whether WireGuard is installed, and generate a new key if the current one is older than
+        `lifetime` seconds. Returns whether `wireguard_key` changed and must be reported. The previous key stays in use
+        until the managers have distributed the new one."""
         before = self.wireguard_key
         self.wireguard_key = await asyncio.to_thread(self._fabric.tunnel.offered_key, now - lifetime)
         return self.wireguard_key != before
 
     def machine_subnets(self) -> tuple[str, ...]:
-        """What this machine is connected to, for the managers to choose others."""
+        """Return the subnets that this machine is connected to, so that the managers can avoid them."""
         return self._fabric.machine_subnets()
 
     async def stop(self, *, remove: bool) -> None:
-        """Stop serving names; with `remove`, also drop every namespace, link and rule of ours."""
+        """Stop serving DNS. With `remove`, also delete all our namespaces, links and rules."""
         await self._dns.close()
         await self._relay.close()
         self._flushing = self._repairing = self._watching = None
@@ -168,7 +166,7 @@ class NetworkManager:
             (self._paths.run / "netns").rmdir()
 
     async def known(self) -> Sequence[str]:
-        """Task ids that have a namespace here, sorted."""
+        """Return the sorted ids of the tasks that have a network namespace on this node."""
         return await asyncio.to_thread(self._known)
 
     def _known(self) -> list[str]:
@@ -181,11 +179,10 @@ class NetworkManager:
     async def apply(
         self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
     ) -> None:
-        """Make the kernel and the resolvers agree with these complete tables; only differences are touched.
+        """Apply these complete tables to the kernel and the resolvers, changing only what differs.
 
-        The first call after `start` also goes on serving the tasks that a former agent attached, and drops the
-        namespaces of tasks that are not in `tasks`.
-        """
+        The first call after `start` also resumes serving the tasks that a previous agent attached, and removes the
+        namespaces of tasks that are not in `tasks`."""
         async with self._changing:
             self._tasks = tasks
             self._take_tables(networks, tuple(ingress))
@@ -197,7 +194,8 @@ class NetworkManager:
                 await self._set_task_mtus()
 
     def _take_tables(self, networks: Mapping[str, NetworkTable], ingress: tuple[IngressPort, ...]) -> None:
-        """Plan anew what differs. A network that a task here is still attached to outlives its table."""
+        """Replan the networks whose tables changed. A network without a table is kept while a local task is attached to
+        it."""
         ingress_changed = ingress != self._ingress
         self._ingress = ingress
         self._told = frozenset(networks)
@@ -210,7 +208,7 @@ class NetworkManager:
             self._take_table(network_id, table)
 
     def _take_table(self, network_id: str, table: NetworkTable) -> None:
-        """A table that cannot be planned concerns its own tasks alone: they are told why in `attach`."""
+        """Plan one network. A failure affects only that network's tasks, and `attach` reports it to them."""
         try:
             gone = overlay.gone_addresses(self._tables.get(network_id), table, self._gone.get(network_id, ()))
             self._plans[network_id] = overlay.plan_network(table, self._fabric.node, self._ingress, gone)
@@ -221,7 +219,7 @@ class NetworkManager:
             self._warn_unreached(table)
         except (PyswarmError, ValueError) as exc:
             if self._plan_failures.get(network_id) != str(exc):
-                _log.error("network %s cannot be made on this node: %s", network_id, exc)
+                _log.error("network %s cannot be created on this node: %s", network_id, exc)
             self._plan_failures[network_id] = str(exc)
 
     def _warn_unreached(self, table: NetworkTable) -> None:
@@ -232,14 +230,16 @@ class NetworkManager:
         self._unreached[name] = nodes
         if nodes != known:
             _log.warning(
-                "network %s is encrypted, and these nodes have no WireGuard: %s. Nothing is sent to their tasks; "
-                "install wireguard-tools there, and wireguard-go where the kernel has no WireGuard",
+                "network %s is encrypted, and these nodes have no WireGuard: %s. No traffic is sent to "
+                "their tasks; install wireguard-tools on them, and wireguard-go if their kernel has no "
+                "WireGuard",
                 name,
                 ", ".join(nodes),
             )
 
     def _drop_unused(self) -> bool:
-        """Forget the networks that nobody tells us of and no task here is attached to; whether there was one."""
+        """Drop the networks that are no longer assigned and have no local task attached. Returns whether there were
+        any."""
         in_use = {network for client in self._dns.clients() for network in client.networks}
         unused = [key for key in sorted(self._tables) if key not in self._told and key not in in_use]
         for network_id in unused:
@@ -248,8 +248,8 @@ class NetworkManager:
         return bool(unused)
 
     async def _plan_ports(self) -> published_ports.PortPlan:
-        """Ports as planned from the ingress table and this node's host-mode ports. An ingress port that another
-        program has here is left to it: rules would take away its connections."""
+        """Plan the ingress ports and this node's host-mode ports. An ingress port that another program uses on this
+        node is skipped, because the rules would take over its connections."""
         published = [
             published_ports.Published(task_id=task_id, port=port, address=record.address)
             for task_id, record in sorted(self._attached.tasks.items())
@@ -266,36 +266,36 @@ class NetworkManager:
         return keep_from(ports, self._managers)
 
     async def guard(self, managers: ManagerPorts) -> None:
-        """Close these ports to containers, and those of a former call no more."""
+        """Block containers from these manager ports, replacing the ports of any earlier call."""
         async with self._changing:
             self._managers = managers
-            if self._adopted:  # else the first tables bring it
+            if self._adopted:  # otherwise the first tables apply it
                 await self._change()
 
     async def _change(self) -> None:
-        """Make the kernel agree with all that is known now. The caller holds `_changing`."""
+        """Apply the current plans to the kernel. The caller holds `_changing`."""
         ports = await self._plan_ports()
         plans = {network_id: p for network_id, p in self._plans.items() if network_id and p.lan is None}
         if self._fabric.agrees(plans, ports):
-            return  # most news are of tasks and names, and a thread has its price
+            return  # most updates change only tasks and names, so avoid the cost of a thread
         failed = await asyncio.to_thread(self._fabric.change, plans, ports, self._plugs())
         for network_id, reason in failed.items():
             if self._kernel_failures.get(network_id) != reason:
-                _log.error("network %s cannot be made on this node: %s", network_id, reason)
+                _log.error("network %s cannot be created on this node: %s", network_id, reason)
         self._kernel_failures = failed
         self._ready = frozenset(plans) - frozenset(failed)
         await self._relay.serve(published_ports.relayed(ports))
         if self._fabric.has_stale and (self._flushing is None or self._flushing.done()):
-            self._flushing = self._jobs.start(self._flush(), name="forget stale connections")
+            self._flushing = self._jobs.start(self._flush(), name="remove stale connections")
         self._watch_tunnel()
 
     def _watch_tunnel(self) -> None:
-        """Where a program keeps up the tunnel of the encrypted networks: have it made anew as soon as that ends."""
+        """If wireguard-go runs the tunnel, watch it and trigger a repair as soon as it exits."""
         control = self._fabric.tunnel.control
         if control is not None and (self._watching is None or self._watching.done()):
-            self._watching = self._jobs.start(self._outlive(control), name="watch wireguard-go")
+            self._watching = self._jobs.start(self._repair_after_exit(control), name="watch wireguard-go")
 
-    async def _outlive(self, control: Path) -> None:
+    async def _repair_after_exit(self, control: Path) -> None:
         with contextlib.suppress(OSError):
             reader, writer = await asyncio.open_unix_connection(control)
             try:
@@ -305,12 +305,12 @@ class NetworkManager:
         self._broken.set()
 
     async def use_port(self, port: int) -> None:
-        """Have networks between nodes on another UDP port: the cluster's was changed."""
+        """Switch overlay traffic to another UDP port after the cluster's data path port has changed."""
         await asyncio.to_thread(self._fabric.use_port, port)
         self._broken.set()
 
     def _plugs(self) -> Mapping[str, int]:
-        """The tasks' veth ends in the fabric, and the bridges that they belong to."""
+        """Return the tasks' veth ends in the fabric, each with the index of its bridge."""
         return {
             addresses.veth_name(client.task_id, position): self._plans[network_id].index
             for client in self._dns.clients()
@@ -319,7 +319,7 @@ class NetworkManager:
         }
 
     async def _flush(self) -> None:
-        """Forget stale connections at once, and those of further changes at most every 100 ms."""
+        """Remove stale connections now, and those of further changes at most every 100 ms."""
         while self._fabric.has_stale:
             try:
                 await asyncio.to_thread(self._fabric.flush)
@@ -328,8 +328,8 @@ class NetworkManager:
             await asyncio.sleep(_FLUSH_PAUSE)
 
     async def _adopt(self, tasks: Mapping[str, Task]) -> None:
-        """Serve names to the tasks that have a namespace already; drop the namespaces of nobody. Tried again
-        with the next tables when a resolver's address is still taken, by the former agent in its last moments."""
+        """Resume DNS for the tasks that already have a namespace, and remove orphaned namespaces. If the exiting
+        previous agent still holds a resolver's address, this is retried with the next tables."""
         complete = True
         for task_id in await self.known():
             if self._dns.client(task_id) is not None or task_id in self._attaching:
@@ -352,13 +352,13 @@ class NetworkManager:
         self._adopted = complete
 
     async def probe(self, number: int, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
-        """Whether VXLAN's packets reach other nodes that do this at the same time: see `network.probe`."""
+        """Test whether VXLAN packets reach other nodes that probe at the same time. See `network.probe`."""
         here = self._fabric.end(number)
         return await asyncio.to_thread(probe, self._directory / "probe", here, peers, seconds)
 
     async def repair(self) -> Sequence[str]:
-        """Read back what the kernel holds and correct drift (links, entries, rules); returns what was
-        corrected. Done by itself every `repair_interval`; costs some 10 ms."""
+        """Read the kernel's state, correct drift (links, entries, rules), and return what was corrected. This runs
+        automatically every `repair_interval` and takes about 10 ms."""
         async with self._changing:
             if self._told and not self._adopted:
                 await self._adopt(self._tasks)
@@ -375,9 +375,9 @@ class NetworkManager:
             try:
                 await self._claim_freed()
                 for what in await self.repair():
-                    _log.warning("the network was not as it should be, corrected: %s", what)
+                    _log.warning("corrected drift in the network configuration: %s", what)
             except (PyswarmError, OSError) as exc:
-                _log.warning("the network could not be looked at for drift: %s", exc)
+                _log.warning("could not check the network configuration for drift: %s", exc)
 
     async def _follow_mtu(self) -> None:
         """Give networks and running tasks the MTU that fits the machine's link whenever that changes."""
@@ -414,7 +414,7 @@ class NetworkManager:
         await asyncio.to_thread(self._fabric.set_task_mtus, mtus, tasks)
 
     async def _claim_freed(self) -> None:
-        """Open the published ports that other programs have given up meanwhile."""
+        """Open the published ports that other programs have released since the last check."""
         if self._claims.some_taken:
             async with self._changing:
                 await self._change()
@@ -422,7 +422,7 @@ class NetworkManager:
     # -------------------------------------------------------------------------------------------- tasks
 
     async def attach(self, task: Task) -> Sequence[BindMount]:
-        """The task's namespace, and the mounts of its hosts, hostname and resolv.conf."""
+        """Create the task's network namespace, and return the mounts for its hosts, hostname and resolv.conf."""
         if task.spec.container.network_mode == "host":
             return await asyncio.to_thread(self._write_files, task, interfaces.TaskPlan())
         record = self._attached.tasks.get(task.id) or AttachedTask()
@@ -447,8 +447,8 @@ class NetworkManager:
         return mounts
 
     async def _networks_ready(self, task: Task) -> None:
-        """Wait for a change that is under way to bring the task's networks. Unavailable, with the reason, when
-        one cannot be made."""
+        """Wait until a change in progress has created the task's networks. Raises Unavailable with the reason if one
+        cannot be created."""
         missing = [a.network_id for a in task.networks if a.network_id not in self._ready]
         if missing:
             async with self._changing:
@@ -456,7 +456,7 @@ class NetworkManager:
         for network_id in missing:
             reason = self._plan_failures.get(network_id) or self._kernel_failures.get(network_id)
             if reason:
-                raise Unavailable(f"network {network_id} cannot be made on this node: {reason}")
+                raise Unavailable(f"network {network_id} cannot be created on this node: {reason}")
 
     def _attach(self, task: Task, wanted: interfaces.TaskPlan) -> tuple[dns.Sockets, Sequence[BindMount]]:
         client = self._dns.client(task.id)
@@ -522,7 +522,7 @@ class NetworkManager:
             await self._change()
 
     async def detach(self, task_id: str) -> None:
-        """Drop the namespace; the kernel takes its links away with it. Its ports are closed."""
+        """Remove the task's namespace, which also removes its links, and close its ports."""
         job = self._attaching.pop(task_id, None)
         if job is not None:
             await asyncio.wait([job])
@@ -544,8 +544,8 @@ class NetworkManager:
     # ------------------------------------------------------------------------------------ published ports
 
     async def publish(self, task: Task) -> Sequence[PortConfig]:
-        """Open the task's host-mode ports; returns them with the ports in use. Conflict when one of these, or of
-        the service's ingress ports, is taken on this node by another program."""
+        """Open the task's host-mode ports, and return them with the port numbers in use. Raises Conflict if another
+        program on this node uses one of them or one of the service's ingress ports."""
         await self._refuse_taken(port for port in task.endpoint.ports if port.publish_mode == "ingress")
         wanted = [port for port in task.endpoint.ports if port.publish_mode == "host"]
         if not wanted or task.spec.container.network_mode in ("host", "none"):
@@ -572,12 +572,12 @@ class NetworkManager:
 
 
 def _links(task: Task) -> Mapping[str, str]:
-    """`db:database` is a name of this task's alone."""
+    """Return the task's link aliases. With `db:database`, `database` resolves only for this task."""
     pairs = [link.lower().partition(":") for link in task.spec.container.links]
     return {alias: name for name, _, alias in pairs}
 
 
 def _close_unused(job: asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]) -> None:
-    """The sockets of an attachment that nobody waits for any more."""
+    """Close the sockets of an attachment whose caller was cancelled."""
     if not job.cancelled() and job.exception() is None:
         job.result()[0].close()

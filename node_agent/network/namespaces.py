@@ -1,8 +1,8 @@
-"""Network namespaces as files: made, entered and dropped by system calls in worker threads, without forks.
+"""Creates, enters and removes network namespaces that are bind-mounted on files, using system calls instead of
+subprocesses.
 
-Everything here blocks and belongs in a worker thread. A socket stays for ever in the namespace it was opened
-in, so callers open what they need inside once and use it from any thread afterwards.
-"""
+Every function blocks, so call it from a worker thread. A socket always stays in the namespace in which it was opened,
+so callers open their sockets inside once and then use them from any thread."""
 
 from __future__ import annotations
 
@@ -33,12 +33,11 @@ def _check(result: int, what: str) -> None:
         raise OSError(code, f"{what}: {os.strerror(code)}")
 
 
-def _run_apart(enter: Callable[[], None], work: Callable[[], T]) -> T:
-    """Run `enter` and `work` in a thread of their own that ends afterwards.
+def _run_in_new_thread(enter: Callable[[], None], work: Callable[[], T]) -> T:
+    """Run `enter` and `work` in a new thread that exits afterwards.
 
-    A thread that changed its namespace is never given back to a pool: were the way back to fail, the next
-    job of that thread would quietly run in the wrong namespace.
-    """
+    A thread that changed its namespace is never returned to a pool: if switching back failed, its next job would
+    silently run in the wrong namespace."""
     results: list[T] = []
     failures: list[BaseException] = []
 
@@ -58,10 +57,9 @@ def _run_apart(enter: Callable[[], None], work: Callable[[], T]) -> T:
 
 
 def create(path: Path, work: Callable[[], T]) -> T:
-    """Make a new namespace, hold it by a bind mount on `path`, and run `work` inside; its result is returned.
+    """Create a namespace, bind-mount it on `path`, run `work` inside it and return the result.
 
-    When anything fails, nothing is left behind.
-    """
+    A failure leaves nothing behind."""
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     path.touch(exist_ok=True, mode=0o600)
 
@@ -71,7 +69,7 @@ def create(path: Path, work: Callable[[], T]) -> T:
         _check(_libc.mount(source, os.fsencode(path), b"none", _MS_BIND, None), f"mount {path}")
 
     try:
-        return _run_apart(enter, work)
+        return _run_in_new_thread(enter, work)
     except BaseException:
         drop(path)
         raise
@@ -79,7 +77,7 @@ def create(path: Path, work: Callable[[], T]) -> T:
 
 @contextlib.contextmanager
 def opened(path: Path) -> Generator[int]:
-    """A descriptor of the namespace held by `path`, for the time of the block."""
+    """Open a descriptor of the namespace at `path` for the duration of the block."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         yield descriptor
@@ -88,17 +86,17 @@ def opened(path: Path) -> Generator[int]:
 
 
 def inside(path: Path, work: Callable[[], T]) -> T:
-    """Run `work` in the namespace held by `path`."""
+    """Run `work` in the namespace at `path`."""
 
     def enter() -> None:
         with opened(path) as descriptor:
             _check(_libc.setns(descriptor, _CLONE_NEWNET), f"setns {path}")
 
-    return _run_apart(enter, work)
+    return _run_in_new_thread(enter, work)
 
 
 def drop(path: Path) -> None:
-    """Let go of the namespace: it ends with its last process and socket. Harmless when it is gone."""
+    """Unmount the namespace, which is destroyed once its last process and socket are gone. Idempotent."""
     with contextlib.suppress(FileNotFoundError):
         while held(path):
             _check(_libc.umount2(os.fsencode(path), _MNT_DETACH), f"umount {path}")
@@ -106,7 +104,7 @@ def drop(path: Path) -> None:
 
 
 def held(path: Path) -> bool:
-    """Whether `path` is a namespace (and not a file that was left when the machine went down)."""
+    """Return whether a namespace is mounted on `path`, as opposed to a plain file left over from a crash."""
     try:
         return path.stat().st_dev != path.parent.stat().st_dev
     except FileNotFoundError:
@@ -114,8 +112,8 @@ def held(path: Path) -> bool:
 
 
 def write_sysctls(values: Mapping[str, str]) -> None:
-    """Write `net/...` sysctls of the namespace that this thread is in. One that the kernel does not have is
-    Fatal, but for IPv6's: a machine may have none."""
+    """Write `net/...` sysctls in this thread's namespace. A missing sysctl raises Fatal, except for IPv6, which may be
+    disabled."""
     for key, value in values.items():
         try:
             descriptor = os.open(f"/proc/sys/{key}", os.O_WRONLY | os.O_CLOEXEC)

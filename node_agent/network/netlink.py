@@ -1,10 +1,8 @@
-"""rtnetlink, packed by hand: the few messages that links, addresses, routes and neighbours need, many to a
-system call.
+"""A minimal rtnetlink client for links, addresses, routes and neighbours, which batches many messages per system call.
 
-Message layouts are those of Linux's `rtnetlink(7)` and `include/uapi/linux/{if_link,rtnetlink,neighbour,
-fib_rules}.h`. Hand-packed, since a general library spends more time on encoding
-one task's messages than the kernel does on all of them. Sockets block: call from worker threads.
-"""
+Message layouts follow Linux's `rtnetlink(7)` and the headers if_link.h, rtnetlink.h, neighbour.h and fib_rules.h in
+`include/uapi/linux`. They are encoded here because a general library takes longer to encode one task's messages than
+the kernel takes to process them. The sockets block, so use them from worker threads."""
 
 from __future__ import annotations
 
@@ -47,7 +45,7 @@ NUD_PERMANENT = 0x80
 AF_BRIDGE = 7
 
 _BATCH = 64
-"""Messages a send: their acknowledgements have to fit the socket's receive buffer."""
+"""Messages per send. Their acknowledgements must fit in the socket's receive buffer."""
 
 _DUMP_TRIES = 10
 _NFT_BEGIN, _NFT_END = 16, 17
@@ -71,25 +69,25 @@ class NetlinkError(PyswarmError):
 
 
 class Message(NamedTuple):
-    """One request, ready but for its sequence number."""
+    """One request, complete except for its sequence number."""
 
     type: int
     flags: int
     body: bytes
     what: str = ""
-    """For the error message: `add veth`."""
+    """Describes the request in error messages, such as `add veth`."""
     tolerate: tuple[int, ...] = ()
-    """Errnos that mean it is already as wanted."""
+    """Errnos that mean the desired state already exists."""
 
 
 def attr(kind: int, payload: bytes) -> bytes:
-    """One attribute, padded to four bytes."""
+    """Encode one attribute, padded to four bytes."""
     size = len(payload) + 4
     return _ATTR.pack(size, kind) + payload + b"\0" * (-size & 3)
 
 
 def attrs(data: bytes, offset: int = 0) -> Iterator[tuple[int, bytes]]:
-    """The attributes of a message from `offset` on: (kind without flags, payload)."""
+    """Yield (type without flags, payload) for each attribute of a message, starting at `offset`."""
     end = len(data)
     while offset + 4 <= end:
         size, kind = _ATTR.unpack_from(data, offset)
@@ -129,7 +127,7 @@ class Link:
 
 
 class Socket:
-    """A netlink socket of the namespace it was opened in. Any thread may use it; one request at a time."""
+    """A netlink socket, bound to the namespace in which it was opened. Thread-safe; requests are serialized."""
 
     def __init__(self, protocol: int = _NETLINK_ROUTE) -> None:
         self._lock = threading.Lock()
@@ -144,8 +142,8 @@ class Socket:
         self._socket.close()
 
     def run(self, messages: Iterable[Message]) -> None:
-        """Have all messages done, in order. The kernel goes on after a refused one; the first refusal that
-        its message does not tolerate is raised at the end."""
+        """Send all messages in order. The kernel continues after an error; the first error that its message does not
+        tolerate is raised at the end."""
         todo = list(messages)
         failure: NetlinkError | None = None
         with self._lock:
@@ -156,7 +154,7 @@ class Socket:
             raise failure
 
     def _request(self, kind: int, flags: int, body: bytes) -> bytes:
-        """A message with the next sequence number."""
+        """Encode a message with the next sequence number."""
         self._sequence += 1
         return _HEADER.pack(16 + len(body), kind, flags | _NLM_F_REQUEST, self._sequence, 0) + body
 
@@ -177,7 +175,7 @@ class Socket:
         return failure
 
     def transaction(self, messages: Sequence[Message]) -> None:
-        """Have nftables do all of the messages, or none; for a socket of NETLINK_NETFILTER."""
+        """Apply nftables messages atomically. Requires a NETLINK_NETFILTER socket."""
         with self._lock:
             parts = [self._request(_NFT_BEGIN, 0, _NFT_SUBSYSTEM)]
             first = self._sequence + 1
@@ -194,8 +192,8 @@ class Socket:
                         raise NetlinkError(code, "", messages[max(sequence - first, 0)].what)
 
     def dump(self, kind: int, body: bytes) -> list[bytes]:
-        """Everything of one kind: the bodies of the answers. Asked again when it changed meanwhile: the kernel
-        then may have left something out."""
+        """Dump all objects of one kind and return the response bodies. The dump is retried if the objects changed while
+        it ran, because the kernel may then have skipped some."""
         with self._lock:
             answers, torn = self._dump_once(kind, body)
             for _ in range(_DUMP_TRIES):
@@ -220,7 +218,7 @@ class Socket:
                 answers.append(payload)
 
     def ask(self, message: Message) -> bytes:
-        """The body of the one answer to a message."""
+        """Send a message and return the body of its single response."""
         with self._lock:
             self._socket.send(self._request(message.type, 0, message.body))
             while True:
@@ -232,11 +230,11 @@ class Socket:
                     return body
 
     def links(self) -> list[Link]:
-        """All links of the namespace."""
+        """Return all links in the namespace."""
         return [_link(body) for body in self.dump(_RTM_GETLINK, LINK.pack(0, 0, 0, 0, 0, 0))]
 
     def addresses(self) -> list[tuple[int, str]]:
-        """(link index, CIDR) of every address of the namespace."""
+        """Return (link index, CIDR) for every address in the namespace."""
         found: list[tuple[int, str]] = []
         for body in self.dump(_RTM_GETADDR, ADDR.pack(0, 0, 0, 0, 0)):
             family, prefix, _flags, _scope, index = ADDR.unpack_from(body)
@@ -247,7 +245,7 @@ class Socket:
         return found
 
     def subnets(self) -> list[tuple[int, str]]:
-        """(link index, CIDR) of the main table's routes, but for default ones and single addresses."""
+        """Return (link index, CIDR) for the main table's routes, except default and host routes."""
         found: list[tuple[int, str]] = []
         for body in self.dump(_RTM_GETROUTE, ROUTE.pack(0, 0, 0, 0, 0, 0, 0, 0, 0)):
             _family, length, _, _, table, *_ = ROUTE.unpack_from(body)
@@ -258,7 +256,7 @@ class Socket:
         return found
 
     def neighbours(self) -> list[tuple[int, str, str]]:
-        """(link index, address, MAC) of the permanent ARP and NDP entries."""
+        """Return (link index, address, MAC) for the permanent ARP and NDP entries."""
         found: list[tuple[int, str, str]] = []
         for body in self.dump(_RTM_GETNEIGH, NEIGH.pack(0, 0, 0, 0, 0, 0, 0)):
             _family, _, _, index, state, _flags, _type = NEIGH.unpack_from(body)
@@ -268,7 +266,7 @@ class Socket:
         return found
 
     def forwards(self) -> list[tuple[int, str, str]]:
-        """(link index, MAC, VXLAN endpoint) of the forwarding entries of VXLAN devices."""
+        """Return (link index, MAC, VXLAN endpoint) for the forwarding entries of VXLAN devices."""
         found: list[tuple[int, str, str]] = []
         for body in self.dump(_RTM_GETNEIGH, LINK.pack(AF_BRIDGE, 0, 0, 0, 0, 0)):
             _family, _, _, index, _state, _flags, _type = NEIGH.unpack_from(body)
@@ -278,7 +276,7 @@ class Socket:
         return found
 
     def marks(self) -> list[tuple[int, int]]:
-        """(mark, table) of the rules that look at a firewall mark."""
+        """Return (mark, table) for the routing rules that match a firewall mark."""
         found: list[tuple[int, int]] = []
         for body in self.dump(_RTM_GETRULE, ROUTE.pack(socket.AF_INET, 0, 0, 0, 0, 0, 0, 0, 0)):
             parts = dict(attrs(body, ROUTE.size))
@@ -288,7 +286,7 @@ class Socket:
 
 
 def messages_in(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
-    """(type, flags, sequence, body) of each message in what was received."""
+    """Yield (type, flags, sequence, body) for each message in the received data."""
     offset = 0
     while offset + 16 <= len(data):
         size, kind, flags, sequence, _pid = _HEADER.unpack_from(data, offset)
@@ -299,12 +297,12 @@ def messages_in(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
 
 
 def _errno(body: bytes) -> int:
-    """Of an acknowledgement; 0 when the message was done."""
+    """Return an acknowledgement's errno, which is 0 on success."""
     return -int(struct.unpack_from("=i", body)[0])
 
 
 def _ext_ack(flags: int, body: bytes) -> str:
-    """The kernel's own words about a refusal, if it has any."""
+    """Return the kernel's error message from an extended acknowledgement, if there is one."""
     if not flags & 0x200:
         return ""
     offset = 20

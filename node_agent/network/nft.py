@@ -1,9 +1,8 @@
-"""Packet rules: the text of the two tables, and libnftables in this process to load them.
+"""The nftables rules of the fabric and the host, and an in-process binding to libnftables that loads them.
 
-Everything a transaction changes takes effect at once or not at all. libnftables is called through ctypes: a
-change costs 0.1 to 1 ms where a forked `nft` takes 16. Its context opens its socket in the namespace of the
-thread that makes it, and is used by one thread at a time afterwards.
-"""
+Each transaction is atomic. libnftables is called through ctypes, so a change takes 0.1 to 1 ms instead of 16 ms for
+running `nft`. A context opens its socket in the namespace of the thread that creates it, and is then used by one thread
+at a time."""
 
 from __future__ import annotations
 
@@ -20,7 +19,7 @@ from pyswarm.errors import MissingProgram, PyswarmError
 
 
 class NftError(PyswarmError):
-    """nftables refused; the text is its own."""
+    """nftables rejected a command. The message is its own."""
 
 
 FABRIC_TABLE = "pyswarm"
@@ -28,19 +27,19 @@ _PROMPTS = f"""  chain prompts {{
     type filter hook output priority -300; policy accept;
     meta mark {MARK:#x} notrack
   }}"""
-"""Not for connection tracking: see `resets`."""
+"""Exempts the packets of `resets` from connection tracking."""
 
 
 def fabric_base(fabric_address: str, host_address: str) -> str:
-    """The fabric's table without its changing parts. Everything in it is ours, so it is written whole.
+    """Return the static part of the fabric's table. We own the whole table, so it is always written in full.
 
-    Invariants: between bridges nothing is forwarded, nor between the tasks of the ingress network; out through
-    the transit go only networks that are not internal, and tasks that are on the ingress network alone; in through
-    it come only connections that a published port translated. A client outside whose address lies in the very
-    subnet of its target gets the bridge's, or it could not be answered.
-    A network's gateway stands for the host, as programs know it from docker's bridges.
-    What most packets meet stands first: each rule before it costs a kept connection some of its requests.
-    """
+    Invariants: nothing is forwarded between bridges, or between tasks on the ingress network. Only non-internal
+    networks, and tasks whose only network is ingress, may send out through the transit. Only connections to a published
+    port may come in through it. An external client whose address is in its target's subnet is masqueraded as the
+    bridge, because it could not be answered otherwise.
+
+    A network's gateway address leads to the host, as with Docker's bridges. The rules that most packets match come
+    first, because every earlier rule lowers the request rate of a keep-alive connection."""
     return f"""
 table ip {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv4_addr : verdict; }}
@@ -100,8 +99,8 @@ table ip {FABRIC_TABLE} {{
 
 
 def fabric6_base() -> str:
-    """The same for IPv6. The ingress network has none, so that connections from outside only lead to tasks here. The
-    kernel would tell tasks of shorter ways, which there are none."""
+    """Return the static part of the fabric's IPv6 table. The ingress network has no IPv6, so external connections reach
+    only local tasks. ICMPv6 redirects are dropped, because there is no shorter route."""
     return f"""
 table ip6 {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv6_addr : verdict; }}
@@ -145,8 +144,8 @@ table ip6 {FABRIC_TABLE} {{
 
 
 def refusing(family_table: str, was: bool, now: bool) -> str:
-    """Text that has the fabric refuse in the name of tasks that are lost with their node. The chain is there only while
-    there are any: looking each packet up costs a connection 2 to 4 % of its speed."""
+    """Return the commands that add or remove the chain that rejects connections to tasks on lost nodes. It exists only
+    while there are such tasks, because its per-packet lookup costs 2 to 4% of a connection's throughput."""
     if was == now:
         return ""
     chain, family = f"{family_table} refuse", family_table.split()[0]
@@ -159,12 +158,11 @@ def refusing(family_table: str, was: bool, now: bool) -> str:
 
 
 def host_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
-    """The host's table without its changing parts: `transit` is the host's end of the transit.
+    """Return the static part of the host's table. `transit` is the host's end of the transit.
 
-    Connections of the host itself get the transit's address (127.0.0.1 could not be answered); all others
-    keep theirs. What the fabric sends out gets an address of the host. Between `closed` pairs of links nothing is
-    forwarded.
-    """
+    Connections from the host itself are masqueraded as the transit's address (127.0.0.1 could not be answered); all
+    others keep their source address. Outbound traffic from the fabric is masqueraded as the host. Nothing is forwarded
+    between the `closed` pairs of links."""
     return f"""
 table ip {table} {{
   map bound {{ type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }}
@@ -201,8 +199,8 @@ table ip {table} {{
 
 
 def host6_base(table: str, transit: str, host_address: str, closed: Sequence[str] = ()) -> str:
-    """The same for IPv6, where the kernel forwards neither what begins on this machine's loopback nor what has a
-    link-local address: such clients are carried (`relay`)."""
+    """Return the static part of the host's IPv6 table. The kernel does not forward IPv6 from loopback or link-local
+    addresses, so `relay` proxies those clients."""
     return f"""
 table ip6 {table} {{
   map ports {{ type inet_proto . inet_service : ipv6_addr . inet_service; }}
@@ -228,7 +226,7 @@ table ip6 {table} {{
 
 
 def _between(transit: str) -> str:
-    """What may be forwarded: the machine's networks are no more open to each other than they were."""
+    """Return the host's forward chain, which keeps the host's own networks as isolated from each other as they were."""
     return f"""  chain between {{
     type filter hook forward priority 0; policy accept;
     oifname "{transit}" ct status dnat accept
@@ -242,14 +240,14 @@ def _elements(keys: Sequence[str]) -> str:
 
 
 def replace(family_table: str, base: str, rules: Ruleset) -> str:
-    """Text that replaces the whole table, in one transaction: the base and its changing parts."""
+    """Return the commands that replace the whole table, with its static and dynamic parts, in one transaction."""
     return f"table {family_table}\ndelete table {family_table}\n{base}\n" + change(
         family_table, Ruleset(), rules
     )
 
 
 def change(family_table: str, old: Ruleset, new: Ruleset) -> str:
-    """Text that turns a table with `old` into one with `new`; "" when they are equal."""
+    """Return the commands that turn the rules `old` into `new`, or "" if they are equal."""
     lines: list[str] = []
     for name in sorted(new.chains):
         if name not in old.chains:
@@ -281,7 +279,7 @@ def _element(key: str, value: str) -> str:
 
 
 class Nft:
-    """libnftables in the namespace of the thread that makes this. Any thread may call; one at a time."""
+    """A libnftables context in the namespace of the thread that creates it. Thread-safe; calls are serialized."""
 
     def __init__(self) -> None:
         self._library = _load()
@@ -295,12 +293,12 @@ class Nft:
         self._library.nft_ctx_output_set_flags(context, _STATELESS)
 
     def run(self, text: str) -> str:
-        """Load `text`; returns what it prints. Raises NftError, and then nothing was changed."""
+        """Run the commands in `text` and return their output. On NftError, nothing was changed."""
         if not text:
             return ""
         with self._lock:
             if self._context is None:
-                raise NftError("the packet rules of this node were closed")
+                raise NftError("this node's nftables connection is closed")
             failed = self._library.nft_run_cmd_from_buffer(self._context, text.encode())
             output = self._library.nft_ctx_get_output_buffer(self._context) or b""
             errors = self._library.nft_ctx_get_error_buffer(self._context) or b""
@@ -309,8 +307,8 @@ class Nft:
         return output.decode(errors="replace")
 
     def listing(self, family_table: str) -> Sequence[str]:
-        """The table as the kernel has it, in pieces, sorted: the kernel lists elements and chains in the order
-        in which they came. Empty when there is none."""
+        """Return the kernel's listing of a table as sorted fragments, or () if it does not exist. Sorting makes
+        listings comparable, because the kernel lists elements and chains in insertion order."""
         try:
             text = self.run(f"list table {family_table}")
         except NftError:
@@ -318,14 +316,14 @@ class Nft:
         return sorted(piece.strip() for piece in re.split(r"[\n,{}]", text) if piece.strip())
 
     def listing_of_chain(self, family_table: str, chain: str) -> str:
-        """One chain; "" when there is none."""
+        """Return the listing of one chain, or "" if it does not exist."""
         try:
             return self.run(f"list chain {family_table} {chain}")
         except NftError:
             return ""
 
     def handles(self, family_table: str, chain: str, text: str) -> Sequence[int]:
-        """Handles of the chain's rules that contain `text`."""
+        """Return the handles of the chain's rules that contain `text`."""
         with self._flags(_STATELESS | _HANDLE):
             listing = self.listing_of_chain(family_table, chain)
         return [
@@ -363,7 +361,7 @@ def _load() -> ctypes.CDLL:
     try:
         library = ctypes.CDLL("libnftables.so.1")
     except OSError:
-        raise MissingProgram("libnftables.so.1", "libnftables1", "it loads the packet rules") from None
+        raise MissingProgram("libnftables.so.1", "libnftables1", "it loads the nftables rules") from None
     library.nft_ctx_new.restype = ctypes.c_void_p
     library.nft_ctx_new.argtypes = [ctypes.c_uint32]
     for name, result in (

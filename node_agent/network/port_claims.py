@@ -1,4 +1,4 @@
-"""Published ports on the host: each is kept bound, so that no other program takes it, or known to be another's."""
+"""Reserves published ports on the host by keeping them bound, and tracks those that other programs already use."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _SOCKET_KINDS = {
     "udp": (socket.SOCK_DGRAM, 0),
     "sctp": (socket.SOCK_STREAM, 132),
 }
-_WAY_OUT = "choose another port, publish it in ingress mode, or limit the service to one task per node"
+_HINT = "choose another port, publish it in ingress mode, or limit the service to one task per node"
 
 
 class PortClaims:
@@ -31,13 +31,13 @@ class PortClaims:
         self._held: dict[tuple[str, str, int], socket.socket] = {}
         """Sockets bound to published ports: by address, protocol, port."""
         self._not_held: set[tuple[str, str, int]] = set()
-        """Those that could not be bound: said once."""
+        """The ports that could not be bound, kept so that the warning is logged once."""
         self._taken: frozenset[tuple[str, str, int]] = frozenset()
-        """Those of them that another program serves on this node."""
+        """Those of them that another program listens on."""
 
     @property
     def some_taken(self) -> bool:
-        """Whether another program serves a published port on this node."""
+        """Whether another program on this node listens on a published port."""
         return bool(self._taken)
 
     def taken(self, port: PortConfig) -> bool:
@@ -51,19 +51,19 @@ class PortClaims:
         ingress: Sequence[IngressPort],
         tasks: Mapping[str, Task],
     ) -> tuple[PortConfig, ...]:
-        """Bind all ports, or none; returns them with the ports in use."""
+        """Bind all the ports or none, and return them with the port numbers in use."""
         bound: list[PortConfig] = []
         try:
             for port in wanted:
                 if holder := _holder(task_id, port, attached, ingress, tasks):
-                    raise Conflict(f"port {_text(port)} of this node is in use by {holder}; {_WAY_OUT}")
+                    raise Conflict(f"port {_text(port)} of this node is in use by {holder}; {_HINT}")
                 try:
                     item = _bind(port)
                 except OSError as exc:
                     if exc.errno == errno.EADDRINUSE and port_owners.sockets(port):
                         raise Conflict(taken_words(port)) from exc
                     raise Conflict(
-                        f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_WAY_OUT}"
+                        f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_HINT}"
                     ) from exc
                 port = replace(port, published_port=item.getsockname()[1])
                 self._held[_key(port)] = item
@@ -75,13 +75,14 @@ class PortClaims:
         return tuple(bound)
 
     def hold(self, wanted: Iterable[PortConfig]) -> None:
-        """Keep every published port bound, so that no other program gets a port it would never hear on."""
+        """Keep every published port bound, so that no other program binds a port whose traffic it would never
+        receive."""
         keys = {_key(port): port for port in wanted}
         self.release(frozenset(keys))
         self._not_held &= keys.keys()
         taken: set[tuple[str, str, int]] = set()
         for key, port in sorted(keys.items()):
-            if any(_meet(key, other) for other in self._held):
+            if any(_keys_overlap(key, other) for other in self._held):
                 continue
             try:
                 self._held[key] = _bind(port)
@@ -93,7 +94,8 @@ class PortClaims:
         self._taken = frozenset(taken)
 
     def _warn_not_held(self, key: tuple[str, str, int], port: PortConfig, exc: OSError | Invalid) -> None:
-        """Say once why a published port is not ours alone. An address of other nodes is no trouble here."""
+        """Log once why a published port cannot be reserved. A bind address that belongs to another node is not an
+        error."""
         elsewhere = isinstance(exc, OSError) and exc.errno == errno.EADDRNOTAVAIL
         if key not in self._not_held and not elsewhere:
             self._not_held.add(key)
@@ -112,7 +114,7 @@ def _holder(
     ingress: Sequence[IngressPort],
     tasks: Mapping[str, Task],
 ) -> str:
-    """Who has the port by way of us: "" for nobody."""
+    """Describe the task or service that already publishes the port, or return ""."""
     if not port.published_port:
         return ""
     for other_id, other in sorted(attached.items()):
@@ -127,9 +129,9 @@ def _holder(
 
 
 def _bind(port: PortConfig) -> socket.socket:
-    """A socket bound to the port on the host (not listening): proof that it is free, and a claim on it."""
+    """Bind a socket to the port on the host without listening, which checks that it is free and reserves it."""
     if port.host_ip and not is_v4(port.host_ip) and bound_host(port.host_ip):
-        raise Invalid(f"port {_text(port)}: only IPv4 addresses of the node can be published on")
+        raise Invalid(f"port {_text(port)}: ports can be published only on the node's IPv4 addresses")
     kind, protocol = _SOCKET_KINDS[port.protocol]
     item = socket.socket(socket.AF_INET, kind | socket.SOCK_CLOEXEC, protocol)
     try:
@@ -142,8 +144,8 @@ def _bind(port: PortConfig) -> socket.socket:
 
 def taken_words(port: PortConfig) -> str:
     return (
-        f"port {_text(port)} of this node is in use by {port_owners.who(port)}: stop that (`ss -ltnup` shows "
-        "it), or publish another port"
+        f"port {_text(port)} of this node is in use by {port_owners.who(port)}: stop that program (`ss "
+        "-ltnup` shows it), or publish another port"
     )
 
 
@@ -152,11 +154,11 @@ def _key(port: PortConfig) -> tuple[str, str, int]:
 
 
 def _overlap(one: PortConfig, other: PortConfig) -> bool:
-    """Whether both cannot be open on one node: same protocol and port, and addresses that meet."""
-    return _meet(_key(one), _key(other))
+    """Return whether two ports conflict on one node: the same protocol and port, with overlapping addresses."""
+    return _keys_overlap(_key(one), _key(other))
 
 
-def _meet(one: tuple[str, str, int], other: tuple[str, str, int]) -> bool:
+def _keys_overlap(one: tuple[str, str, int], other: tuple[str, str, int]) -> bool:
     hosts = {one[0], other[0]}
     return one[1:] == other[1:] and (len(hosts) == 1 or "" in hosts)
 

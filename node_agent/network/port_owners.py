@@ -1,4 +1,4 @@
-"""Programs of this node that wait for clients at a port: whether there is one, and which."""
+"""Finds the program on this node that listens on a port."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from pathlib import Path
 from pyswarm.specs import PortConfig
 
 _WAITING = {"tcp": "0A", "udp": "07"}
-"""The kernel's socket states (include/net/tcp_states.h) of those that wait for anybody's packets."""
+"""The kernel's states (include/net/tcp_states.h) for a listening TCP socket and an unconnected UDP socket."""
 
 
 def sockets(port: PortConfig) -> list[str]:
-    """Inodes of the sockets that wait at the port. An outgoing connection that happens to come from there is no such
-    thing, and sockets that are bound and do not listen (pyswarm's own claims) are not listed."""
+    """Return the inodes of the sockets that listen on the port. Outgoing connections from that port are excluded, and
+    so are bound sockets that do not listen (pyswarm's own reservations)."""
     ending, found = f":{port.published_port:04X}", list[str]()
     for family in ("", "6"):
         with suppress(OSError):
@@ -26,7 +26,8 @@ def sockets(port: PortConfig) -> list[str]:
 
 
 def who(port: PortConfig) -> str:
-    """`nginx (pid 812)`, or `another program` where that cannot be told (it runs in a namespace of its own)."""
+    """Describe the listener as `nginx (pid 812)`, or `another program` if it cannot be identified (it runs in another
+    namespace)."""
     wanted = {f"socket:[{inode}]" for inode in sockets(port)}
     pid = next(_holders(wanted), 0) if wanted else 0
     if not pid:
@@ -37,7 +38,7 @@ def who(port: PortConfig) -> str:
 
 
 def _holders(links: Collection[str]) -> Iterator[int]:
-    """Processes that have one of these open, the oldest first."""
+    """Yield the processes that have one of these sockets open, lowest pid first."""
     pids = sorted(int(path.name) for path in Path("/proc").iterdir() if path.name.isdigit())
     for pid in pids:
         with suppress(OSError):

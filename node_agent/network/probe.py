@@ -1,8 +1,8 @@
-"""Whether VXLAN's packets reach other nodes, how soon, and up to which size: tried end to end.
+"""Tests end to end whether VXLAN packets reach other nodes, with what latency, and up to what size.
 
-All nodes do it at the same time, for as long as they were told: each makes a device of a VXLAN that no network has, in
-a namespace of its own, asks the others over it, and answers them. Nothing of it is left.
-"""
+All nodes run the probe at the same time, for a given duration. Each creates a VXLAN device with an unused VNI in a
+temporary namespace, sends requests to the others through it, and replies to theirs. Everything is removed
+afterwards."""
 
 from __future__ import annotations
 
@@ -20,47 +20,48 @@ VNI = 0xFFFFFE
 OVERHEAD = 50
 """Bytes that VXLAN adds to a packet."""
 _HEADERS = 28
-"""Bytes of a datagram that are IPv4's and UDP's."""
+"""The size of the IPv4 and UDP headers in bytes."""
 _PORT = 4789
 _ASK, _ANSWER = 0, 1
 _HEAD = struct.Struct("!BBHd")
-"""Question or answer, whether it is a large one, who asks, and when it did, by its own clock."""
-_AGAIN = 0.2
-"""Seconds between questions."""
+"""Request or reply, whether the packet is large, the sender's number, and the time of the request on the requester's
+clock."""
+_INTERVAL = 0.2
+"""Seconds between requests."""
 _IP_MTU_DISCOVER, _IP_PMTUDISC_DO = 10, 2
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
     number: int
-    """Of the node among those that take part, from 1 on."""
+    """The node's number among the participants, starting at 1."""
     address: str
     """Its VXLAN endpoint."""
 
 
 @dataclass(frozen=True, slots=True)
 class Here:
-    """This end."""
+    """This node's endpoint."""
 
     number: int
     address: str
     port: int
     mtu: int
-    """Of the link that carries the packets."""
+    """The MTU of the link that carries the packets."""
 
 
 @dataclass(slots=True)
 class Answers:
-    """What came back from one node."""
+    """The probe result for one node."""
 
     delay: float = -1.0
-    """The shortest way there and back in seconds; below 0 when nothing came."""
+    """The shortest round-trip time in seconds, or negative if there was no reply."""
     large: bool = field(default=False)
-    """Whether packets as large as the link takes came back, too."""
+    """Whether packets of the full MTU got replies too."""
 
 
 def probe(path: Path, here: Here, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
-    """By the peers' numbers. `path` is where the namespace is held meanwhile. Blocks."""
+    """Run the probe and return the results by peer number. `path` holds the temporary namespace. Blocks."""
 
     def opened() -> tuple[netlink.Socket, socket.socket]:
         route = netlink.Socket()
@@ -124,13 +125,13 @@ def _mac(number: int, kind: int = 0) -> str:
 
 
 def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
-    """Ask and answer until the time is over."""
+    """Send requests and replies until the time is up."""
     found = {peer.number: Answers() for peer in peers}
     rest = bytes(here.mtu - OVERHEAD - _HEADERS - _HEAD.size)
     end, ask = time.monotonic() + seconds, 0.0
     while (now := time.monotonic()) < end:
         if now >= ask:
-            ask = now + _AGAIN
+            ask = now + _INTERVAL
             for peer in peers:
                 for large in (False, True):
                     _send(
@@ -153,7 +154,7 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
 
 
 def _send(talk: socket.socket, data: bytes, number: int) -> None:
-    """A packet that cannot be sent is one that does not arrive."""
+    """Send a packet. A send error counts as packet loss."""
     try:
         talk.sendto(data, (_inside(number), _PORT))
     except OSError:

@@ -1,9 +1,8 @@
-"""Published ports for clients that come by IPv6: taken here, and handed on to the IPv4 rules.
+"""Accepts IPv6 clients of published ports and proxies them to the IPv4 rules.
 
-Every task has an IPv4 address, and many servers listen at that alone. What comes to `[::]:PORT`, and is not led to IPv6
-servers by packet rules, is therefore carried by a process, as Docker's userland proxy does: the container sees the node
-as its client, and these connections end with the agent.
-"""
+Every task has an IPv4 address, and many servers listen only on that. Traffic to `[::]:PORT` that nftables does not
+route to an IPv6 server is therefore proxied, as with Docker's userland proxy. The container sees the node as the
+client, and these connections close when the agent stops."""
 
 from __future__ import annotations
 
@@ -23,45 +22,45 @@ from pyswarm.concurrency import Background
 _log = logging.getLogger(__name__)
 
 MANY, WITHIN = 50, 2.0
-"""So many connections in so many seconds are left to a process of its own."""
+"""At this many connections within this many seconds, a helper process takes over."""
 _BACKLOG = 1024
-_PATIENCE = 1.0
-"""Seconds that the process may take to hear of a port."""
+_HELPER_TIMEOUT = 1.0
+"""Seconds allowed for sending a port to the helper process."""
 _NO_IPV6 = (errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL)
 _UDP_IDLE = 60.0
-"""Seconds after which a UDP client that neither sends nor gets anything is forgotten."""
+"""Seconds after which an idle UDP client is dropped."""
 _UDP_CLIENTS = 4096
-"""Of one port; who was silent for longest makes room."""
+"""The most clients per port. The one that has been idle longest is evicted."""
 
 Port = tuple[str, int]
 """Protocol (`tcp` or `udp`) and number."""
 
 
 class Relay:
-    """Listeners by port, and the connections that came in through them. A few are carried here; where clients come in
-    numbers, a process of its own takes them, so that nobody's names wait for them."""
+    """The IPv6 listeners by port, and their connections. The agent proxies a few connections itself; under load a
+    helper process takes over, so that DNS responses are not delayed."""
 
     def __init__(self) -> None:
         self._carrier: Carrier | None = None
         self._served: dict[Port, Target] = {}
         self._listeners: dict[int, socket.socket] = {}
-        """Of TCP."""
+        """The TCP listeners."""
         self._datagrams: dict[int, asyncio.DatagramTransport] = {}
         self._not_served: set[Port] = set()
-        """Ports that another program has for IPv6: said once."""
+        """The ports that another program uses on IPv6, kept so that the warning is logged once."""
         self._recent: deque[float] = deque(maxlen=MANY)
-        """When the last connections were taken here."""
+        """The times of the latest connections that the agent accepted."""
         self.carried = 0
-        """Connections taken here."""
+        """The number of connections that the agent accepted itself."""
         self._jobs = Background()
         self._helping: asyncio.Task[None] | None = None
         self.helper: socket.socket | None = None
-        """The way to the process that takes the connections, while there is one."""
+        """The control socket of the helper process, while it runs."""
 
     async def serve(self, wanted: Mapping[Port, Target]) -> None:
-        """Listen on these ports and no others, for the address and port that each stands for. Connections of ports
-        that are given up go on."""
-        self._carrier = self._carrier or Carrier(self._taken)
+        """Listen on exactly these ports, proxying each to its target. Existing connections on a removed port stay
+        open."""
+        self._carrier = self._carrier or Carrier(self._on_accepted)
         for port, target in list(self._served.items()):
             if wanted.get(port) != target:
                 self._give_up(port)
@@ -115,25 +114,27 @@ class Relay:
 
     # ------------------------------------------------------------------------------ many clients
 
-    def _taken(self) -> None:
-        """A connection was taken here: are there many?"""
+    def _on_accepted(self) -> None:
+        """Count an accepted connection, and start the helper process if the rate is high."""
         now = asyncio.get_running_loop().time()
         self._recent.append(now)
         self.carried += 1
         many = len(self._recent) == MANY and now - self._recent[0] < WITHIN
         if many and (self._helping is None or self._helping.done()):
-            self._helping = self._jobs.start(self._be_helped(), name="carry many IPv6 clients")
+            self._helping = self._jobs.start(
+                self._run_helper(), name="proxy IPv6 clients in a helper process"
+            )
 
     def _tell_helper(self, port: int, listening: socket.socket | None, target: Target = ("", 0)) -> None:
         if self.helper is None or self._helping is None:
             return
         try:
             tell(self.helper, port, listening, target)
-        except OSError:  # it has just ended, or hangs: the connections are ours again
+        except OSError:  # it has exited or is hung: accept the connections here again
             self._helping.cancel()
 
-    async def _be_helped(self) -> None:
-        """Leave new connections to a process of its own until it ends, for want of clients."""
+    async def _run_helper(self) -> None:
+        """Run the helper process, which accepts new connections until it exits after being idle."""
         assert self._carrier is not None, "it had the clients until now"
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with ours, theirs:
@@ -145,7 +146,9 @@ class Relay:
                     pass_fds=[theirs.fileno()],
                 )
             except OSError as exc:
-                _log.warning("many IPv6 clients are carried by the agent itself: %s", exc)
+                _log.warning(
+                    "cannot start the IPv6 proxy process, so the agent proxies all clients itself: %s", exc
+                )
                 return
             theirs.close()
             try:
@@ -160,12 +163,12 @@ class Relay:
                     await process.wait()
 
     async def _hand_over(self, helper: socket.socket) -> None:
-        """Tell the process of the ports, once it is ready for them."""
+        """Send the listening sockets to the helper process once it is ready."""
         assert self._carrier is not None, "it had the clients until now"
         helper.setblocking(False)
         if await asyncio.get_running_loop().sock_recv(helper, len(SERVING)) != SERVING:
             return
-        helper.settimeout(_PATIENCE)
+        helper.settimeout(_HELPER_TIMEOUT)
         for number, listening in self._listeners.items():
             tell(helper, number, listening, self._served["tcp", number])
         self.helper = helper
@@ -173,7 +176,7 @@ class Relay:
 
 
 def _udp_listener(port: int) -> socket.socket:
-    """Of IPv6 alone: the port's IPv4 side is held apart."""
+    """Open an IPv6-only UDP socket. The port's IPv4 side is reserved separately."""
     listener = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
     try:
         listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
@@ -186,13 +189,13 @@ def _udp_listener(port: int) -> socket.socket:
 
 
 class _Datagrams(asyncio.DatagramProtocol):
-    """One UDP port: a socket for each client, so that answers find their way back."""
+    """Proxies one UDP port, with one socket per client so that replies reach the right one."""
 
     def __init__(self, target: Target) -> None:
         self._target = target
         self._loop = asyncio.get_running_loop()
         self._clients: dict[tuple[str, int], tuple[socket.socket, asyncio.TimerHandle]] = {}
-        """Who was silent for longest first."""
+        """Ordered with the longest idle client first."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.DatagramTransport", transport)
@@ -201,7 +204,7 @@ class _Datagrams(asyncio.DatagramProtocol):
         known = self._clients.get(addr)
         there = known[0] if known is not None else self._open(addr)
         self._keep(addr, there)
-        with contextlib.suppress(OSError):  # nobody is there, as with any UDP port
+        with contextlib.suppress(OSError):  # there is no listener: drop the packet, as UDP does
             there.send(data)
 
     def _open(self, client: tuple[str, int]) -> socket.socket:
@@ -218,7 +221,7 @@ class _Datagrams(asyncio.DatagramProtocol):
             self._keep(client, there)
 
     def _keep(self, client: tuple[str, int], there: socket.socket) -> None:
-        """Begin its time anew."""
+        """Restart the client's idle timer."""
         if known := self._clients.pop(client, None):
             known[1].cancel()
         self._clients[client] = there, self._loop.call_later(_UDP_IDLE, self._forget, client)

@@ -1,9 +1,8 @@
-"""Ends connections whose server is gone: their clients would wait until they give up, some for ever.
+"""Resets connections whose server is gone. Their clients would otherwise wait until they time out, or forever.
 
-Only who knows a connection's sequence numbers can reset it, and the kernel tells them to nobody. So the client is sent
-a SYN in the server's name: it answers with an ACK of what it expects next (RFC 5961, 4.2), and whoever gets that and
-knows of no connection resets it by the book. Blocks for the time of a system call.
-"""
+A reset needs the connection's sequence numbers, which the kernel does not expose. So the client is sent a SYN from the
+server's address. It replies with an ACK of the next sequence number that it expects (RFC 5961, 4.2), and the receiver,
+which has no such connection, responds with a valid RST. Calls block for one system call."""
 
 from __future__ import annotations
 
@@ -15,15 +14,15 @@ import struct
 from node_agent.network.netlink import family_of
 
 MARK = 0x707377
-"""Firewall mark of these packets, which connection tracking is not to see: it would take them for a new connection
-in the other direction. Read as an address it is in 0.0.0.0/8, so it stands for no node."""
+"""The firewall mark that exempts these packets from connection tracking, which would see a new connection in the
+opposite direction. Read as an address it is in 0.0.0.0/8, so it cannot collide with a node's mark."""
 _SO_MARK = 36
 _SYN = 0x02
 _TTL = 64
 
 
 class Prompter:
-    """Raw sockets of the namespace in which this was made."""
+    """Sends the SYN packets through raw sockets in the namespace in which this object was created."""
 
     def __init__(self) -> None:
         self._sockets: dict[int, socket.socket] = {}
@@ -38,7 +37,8 @@ class Prompter:
             item.close()
 
     def prompt(self, client: tuple[str, int], server: tuple[str, int]) -> None:
-        """Have the client say what it expects of the server. Nothing happens where there is no way to it."""
+        """Send the client a SYN from the server's address, to trigger the reset. Does nothing if the client is
+        unreachable."""
         family = family_of(client[0])
         if item := self._sockets.get(family):
             with contextlib.suppress(OSError):
@@ -46,7 +46,7 @@ class Prompter:
 
 
 def syn(source: tuple[str, int], destination: tuple[str, int]) -> bytes:
-    """An IP packet with the first segment of a connection, its headers whole."""
+    """Build a complete IP packet with a TCP SYN segment."""
     family = family_of(source[0])
     ends = socket.inet_pton(family, source[0]) + socket.inet_pton(family, destination[0])
     number = secrets.randbits(32)
@@ -60,7 +60,7 @@ def syn(source: tuple[str, int], destination: tuple[str, int]) -> bytes:
 
 
 def _checksum(data: bytes) -> int:
-    """RFC 1071, of an even number of bytes."""
+    """Return the RFC 1071 checksum of an even number of bytes."""
     total = sum(struct.unpack(f"!{len(data) // 2}H", data))
     total = (total >> 16) + (total & 0xFFFF)
     return ~(total + (total >> 16)) & 0xFFFF

@@ -1,4 +1,4 @@
-"""The packet rules that lead a task's queries for names to its resolver, packed by hand."""
+"""The nftables rules that redirect a task's DNS queries to its resolver, as raw netlink messages."""
 
 from __future__ import annotations
 
@@ -10,19 +10,18 @@ from node_agent.network.netlink import NLM_F_CREATE, Message, attr
 _NFT_TABLE, _NFT_CHAIN, _NFT_RULE = 10 << 8 | 0, 10 << 8 | 3, 10 << 8 | 6
 _HOOK_OUTPUT = 3
 _PROTOCOLS = ((socket.IPPROTO_UDP, 6), (socket.IPPROTO_TCP, 16))
-"""Protocol, and where its header has the checksum."""
+"""Each protocol, with the offset of the checksum in its header."""
 _SOURCE, _DESTINATION = (12, 0), (16, 2)
 """Offsets of address and port in the network and the transport header."""
 
 
 def resolver_rules(address: str, port: int) -> tuple[Message, ...]:
-    """nftables messages that lead port 53 of a loopback address to `port`, and answers back, without connection
-    tracking: so a task's own name server may have port 53 on all addresses.
+    """Return the nftables messages that redirect port 53 of a loopback address to `port`, and replies back, without
+    connection tracking. A task's own DNS server can therefore bind port 53 on all addresses.
 
-    Packed by hand (nf_tables.h): the same bytes for each task, and safe in many threads at once, which
-    libnftables is not. Queries are changed after, answers before connection tracking looks at them (-200),
-    for tasks that use it themselves.
-    """
+    They are encoded directly (nf_tables.h), because the bytes are the same for every task and, unlike libnftables, this
+    is thread-safe. Queries are rewritten after connection tracking (priority -200) and replies before it, for tasks
+    that use it themselves."""
     table = attr(1, b"resolver\0")
     messages = [_nft_message(_NFT_TABLE, table + attr(2, _be32(0)), "resolver table")]
     for chain, priority in ((b"ask\0", 0), (b"answer\0", -300)):
@@ -40,7 +39,7 @@ def resolver_rules(address: str, port: int) -> tuple[Message, ...]:
 def _rewrite(
     address: bytes, place: tuple[int, int], protocol: int, checksum: int, old: int, new: int
 ) -> bytes:
-    """Expressions: address, protocol and port are these: then the port becomes the new one."""
+    """Return the expressions that match the address, protocol and old port, and then set the new port."""
     load_address = attr(1, _be32(1)) + attr(2, _be32(1)) + attr(3, _be32(place[0])) + attr(4, _be32(4))
     load_port = attr(1, _be32(1)) + attr(2, _be32(2)) + attr(3, _be32(place[1])) + attr(4, _be32(2))
     write_port = attr(5, _be32(1)) + attr(2, _be32(2)) + attr(3, _be32(place[1])) + attr(4, _be32(2))

@@ -1,4 +1,4 @@
-"""rtnetlink messages for addresses, routes, rules and neighbours. Each is sent by `netlink.Socket.run`."""
+"""Builds rtnetlink messages for addresses, routes, rules and neighbours. Send them with `netlink.Socket.run`."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _NTF_MASTER = 4
 
 
 def address(index: int, cidr: str, *, delete: bool = False) -> Message:
-    """An address with its prefix (`10.0.1.5/24`) on a link; no duplicate address detection."""
+    """Add or delete an address with its prefix (`10.0.1.5/24`) on a link, without duplicate address detection."""
     text, _, prefix = cidr.partition("/")
     packed = packed_address(text)
     length = int(prefix) if prefix else len(packed) * 8
@@ -54,7 +54,7 @@ def route(
     table: int = 254,
     onlink: bool = False,
 ) -> Message:
-    """A route to `destination` (`default`, `::/0` or CIDR)."""
+    """Add a route to `destination` (`default`, `::/0` or a CIDR)."""
     family = family_of(gateway or destination)
     length = 0
     body = b""
@@ -75,7 +75,8 @@ def route(
 
 
 def rule(*, table: int, priority: int, mark: int = 0, source: str = "", delete: bool = False) -> Message:
-    """A policy rule: packets with the firewall mark, or from the source address, look into `table`."""
+    """Add or delete a policy rule that routes packets with the firewall mark, or from the source address, using
+    `table`."""
     body = attr(6, u32(priority)) + attr(15, u32(table))
     family, length = socket.AF_INET, 0
     if mark:
@@ -91,7 +92,7 @@ def rule(*, table: int, priority: int, mark: int = 0, source: str = "", delete: 
 
 
 def neighbour(index: int, ip: str, mac: str, *, delete: bool = False) -> Message:
-    """A permanent ARP or NDP entry."""
+    """Add or delete a permanent ARP or NDP entry."""
     head = NEIGH.pack(family_of(ip), 0, 0, index, NUD_PERMANENT, 0, 0)
     body = head + attr(1, packed_address(ip)) + attr(2, mac_bytes(mac))
     if delete:
@@ -100,8 +101,9 @@ def neighbour(index: int, ip: str, mac: str, *, delete: bool = False) -> Message
 
 
 def forward(index: int, mac: str, remote: str, *, delete: bool = False) -> Message:
-    """MAC address `mac` lies behind the VXLAN endpoint `remote`: told to the device and to its bridge."""
-    # The bridge wants NOARP for an entry that is static but not its own, the device REACHABLE or PERMANENT.
+    """Add or delete the forwarding entry that sends `mac` to the VXLAN endpoint `remote`, on both the device and its
+    bridge."""
+    # The bridge needs NOARP for a static entry that is not its own; the device needs REACHABLE or PERMANENT.
     state = _NUD_NOARP | _NUD_REACHABLE
     head = NEIGH.pack(AF_BRIDGE, 0, 0, index, state, _NTF_SELF | _NTF_MASTER, 0)
     body = head + attr(2, mac_bytes(mac)) + attr(1, packed_address(remote))

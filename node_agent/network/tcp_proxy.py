@@ -1,8 +1,7 @@
-"""TCP connections carried from where clients come to where servers are, each way until both ends have said all.
+"""A TCP proxy that copies data in both directions until both sides have closed.
 
-`python -m node_agent.network.tcp_proxy FD` does it in a process of its own, for the agent at the other end of FD: it is
-told of ports with their listening sockets, and ends with the agent, or when no client has come for a while.
-"""
+`python -m node_agent.network.tcp_proxy FD` runs it as a helper process. The agent sends it ports and their listening
+sockets over FD. It exits when the agent does, or after a period without clients."""
 
 from __future__ import annotations
 
@@ -20,14 +19,14 @@ from pyswarm.concurrency import Background
 from pyswarm.host.limits import raise_file_limit
 
 IDLE = 60.0
-"""Seconds without a connection after which the process ends: the agent takes the next one."""
+"""Seconds without a connection after which the process exits and the agent accepts connections again."""
 SERVING = b"serving"
-"""What the process says once it takes connections."""
+"""The message that the process sends once it is ready."""
 _NO_MORE = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _PAUSE = 1.0
-"""Seconds until the next attempt when the machine has no descriptor left for a connection."""
-_AT_ONCE = 64
-"""Connections that are taken before others have their turn."""
+"""Seconds before accepting again after running out of file descriptors."""
+_ACCEPT_BATCH = 64
+"""Connections accepted per wake-up, so that other work is not starved."""
 _MESSAGE = 4096
 _RESET = struct.pack("@ii", 1, 0)
 
@@ -36,10 +35,10 @@ Target = tuple[str, int]
 
 
 class Carrier:
-    """Takes the connections of listening sockets, by port, and carries them."""
+    """Accepts connections on listening sockets, by port, and proxies them."""
 
     def __init__(self, taken: Callable[[], None] = lambda: None) -> None:
-        """`taken` is told of each connection."""
+        """`taken` is called for each accepted connection."""
         self._taken = taken
         self._listeners: dict[int, tuple[socket.socket, Target]] = {}
         self._paused = False
@@ -51,36 +50,36 @@ class Carrier:
         return bool(self._talks)
 
     def add(self, port: int, listening: socket.socket, target: Target) -> None:
-        """Take what comes there, from now on; the socket is the carrier's."""
+        """Start accepting connections on a socket. The carrier takes ownership of it."""
         self.drop(port)
         self._listeners[port] = listening, target
         self._resume(port)
 
     def drop(self, port: int) -> None:
-        """Take nothing more there. What was taken goes on."""
+        """Stop accepting connections on a port. Existing connections stay open."""
         if (listener := self._listeners.pop(port, None)) is not None:
             self._loop.remove_reader(listener[0])
             listener[0].close()
 
     def pause(self, paused: bool) -> None:
-        """Leave new connections to another process, or take them again."""
+        """Stop accepting connections so that another process can, or resume."""
         self._paused = paused
         for port, (listening, _) in self._listeners.items():
             self._loop.remove_reader(listening)
             self._resume(port)
 
     async def close(self) -> None:
-        """End all of it."""
+        """Close all listeners and connections."""
         for port in list(self._listeners):
             self.drop(port)
         await self._talks.end()
 
     def _take(self, port: int) -> None:
         listening, target = self._listeners[port]
-        for _ in range(_AT_ONCE):
+        for _ in range(_ACCEPT_BATCH):
             try:
                 client, _ = listening.accept()
-            except OSError as error:  # mostly: there is none left, or another process was quicker
+            except OSError as error:  # usually no connection is pending, or another process accepted it first
                 if error.errno in _NO_MORE:
                     self._loop.remove_reader(listening)
                     self._loop.call_later(_PAUSE, self._resume, port)
@@ -94,17 +93,17 @@ class Carrier:
             self._loop.add_reader(self._listeners[port][0], self._take, port)
 
 
-class _Talk:
-    """What both ends of a connection know."""
+class _ConnectionState:
+    """The state that both sides of a proxied connection share."""
 
     def __init__(self) -> None:
         self.over: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.broken = False
-        self._said_all = 0
+        self._eof_seen = 0
 
     def one_said_all(self) -> None:
-        self._said_all += 1
-        if self._said_all == 2:
+        self._eof_seen += 1
+        if self._eof_seen == 2:
             self._end()
 
     def lost(self, exc: Exception | None) -> None:
@@ -117,25 +116,25 @@ class _Talk:
 
 
 class _End(asyncio.Protocol):
-    """One end of a connection: what it hears, the other says."""
+    """One side of a proxied connection. It writes what it receives to the other side."""
 
-    def __init__(self, talk: _Talk) -> None:
+    def __init__(self, talk: _ConnectionState) -> None:
         self.transport: asyncio.Transport | None = None
         self._talk = talk
         self._other: asyncio.Transport | None = None
         self._early = bytearray()
-        """Heard before the other end was there."""
-        self._said_all = False
+        """Data received before the other side was connected."""
+        self._eof_seen = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
 
     def join(self, other: asyncio.Transport) -> None:
-        """Hand on to the other end what was heard, and all that will be."""
+        """Forward the buffered data, and all further data, to the other side."""
         self._other = other
         if self._early:
             other.write(bytes(self._early))
-        if self._said_all:
+        if self._eof_seen:
             other.write_eof()
 
     def data_received(self, data: bytes) -> None:
@@ -145,10 +144,10 @@ class _End(asyncio.Protocol):
             self._other.write(data)
 
     def eof_received(self) -> bool:
-        """Keeps the connection open for the answer."""
-        self._said_all = True
+        """Forward the EOF, and keep the connection open for the response."""
+        self._eof_seen = True
         if self._other is not None:
-            with suppress(OSError):  # it has just gone
+            with suppress(OSError):  # it has just disconnected
                 self._other.write_eof()
         self._talk.one_said_all()
         return True
@@ -166,7 +165,7 @@ class _End(asyncio.Protocol):
 
 
 async def _carry(client: socket.socket, target: Target) -> None:
-    """One connection. A target that refuses has the client's reset."""
+    """Proxy one connection. If the target refuses it, the client gets a reset."""
     loop = asyncio.get_running_loop()
     server = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     try:
@@ -176,7 +175,7 @@ async def _carry(client: socket.socket, target: Target) -> None:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         client.close()
         return
-    talk = _Talk()
+    talk = _ConnectionState()
     here, there = _End(talk), _End(talk)
     try:
         await loop.connect_accepted_socket(lambda: here, client)
@@ -197,7 +196,7 @@ async def _carry(client: socket.socket, target: Target) -> None:
 def tell(
     control: socket.socket, port: int, listening: socket.socket | None, target: Target = ("", 0)
 ) -> None:
-    """Have the process at the other end take the connections of a port, or, without a socket, none any more."""
+    """Tell the helper process to accept connections on a port, or, without a socket, to stop."""
     message = json.dumps([port, *target]).encode()
     socket.send_fds(control, [message], [listening.fileno()] if listening is not None else [])
 
@@ -215,7 +214,7 @@ async def _serve(control: socket.socket) -> None:
     def hear() -> None:
         data, descriptors, _, _ = socket.recv_fds(control, _MESSAGE, 1)
         if not data:
-            ended.set()  # the agent has
+            ended.set()  # the agent has exited
             return
         port, *target = json.loads(data)
         if descriptors:

@@ -1,13 +1,12 @@
-"""The way between nodes for encrypted networks: a WireGuard device in a namespace of its own, the *tunnel*.
+"""Carries encrypted networks between nodes through a WireGuard device in a separate namespace, the *tunnel*.
 
-The device is made in the host's namespace, where its own packets travel, and then moved into the tunnel, which has
-nothing else: this node's address and one route, both on that device. VXLAN devices of encrypted networks are made
-from there. So their packets reach other nodes encrypted or not at all, whatever fails; and what comes in came from
-the node whose address it bears.
+The device is created in the host's namespace, which its outer packets keep using, and then moved into the tunnel. The
+tunnel has only this node's address and one route, both on that device. The VXLAN devices of encrypted networks are
+created from there. Whatever fails, their packets therefore reach other nodes encrypted or not at all, and incoming
+packets are authenticated as coming from their source address.
 
-The kernel's WireGuard where there is one, else `wireguard-go`: a process that makes the same device over TUN, goes
-on without the agent and ends with its device. Everything here blocks.
-"""
+The kernel's WireGuard is used if available. Otherwise `wireguard-go` provides the same device over TUN; that process
+outlives the agent and exits when its device is removed. All calls block."""
 
 from __future__ import annotations
 
@@ -30,8 +29,8 @@ from pyswarm.errors import Conflict, MissingProgram, Unavailable
 from pyswarm.host.nodeconfig import write_private
 
 KEEPALIVE = 25
-"""Seconds. A peer that gets it is greeted at once: of two nodes the one that hears of the other last opens the
-connection, however their tables arrive. Firewalls between them keep it open."""
+"""Seconds. Setting it also triggers an immediate handshake, so whichever node learns of the other last opens the
+connection. It keeps the connection open through firewalls too."""
 _CONTROL = Path("/var/run/wireguard")
 """Where wireguard-go has its control sockets."""
 _PROGRAM_TIMEOUT = 20
@@ -43,24 +42,24 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 class Keys:
-    """This node's key pairs: the one that it offers, and the one before, which is in force until the managers have
-    told the other nodes of its successor. On the tmpfs: a machine that was off has new ones."""
+    """This node's WireGuard keys: the newest one, and the previous one, which stays in use until the managers have
+    distributed its successor. They are on the tmpfs, so a reboot generates new ones."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     def offered(self) -> str:
-        """The public key to tell the managers."""
+        """Return the public key to report to the managers."""
         return _public(self._private()[0])
 
     def in_force(self, told: str) -> str:
-        """The private key that others expect of us, who were `told` this public one. The offered one, if it is none
-        of ours: the managers will hear of it."""
+        """Return the private key for `told`, the public key that the other nodes were given. If that is not one of
+        ours, return the newest key, which the managers will receive."""
         keys = self._private()
         return next((key for key in keys if _public(key) == told), keys[0])
 
     def renew(self, before: float) -> None:
-        """Offer a new key, if the present one was made `before` this time (Unix)."""
+        """Generate a new key if the current one was created `before` this Unix time."""
         keys = self._private()
         if self._path.stat().st_mtime < before:
             self._write([_new_key(), keys[0]])
@@ -69,7 +68,7 @@ class Keys:
         self._path.unlink(missing_ok=True)
 
     def _private(self) -> list[str]:
-        """The offered key first. Made anew when there is none, or the file is damaged."""
+        """Return the private keys, newest first. A key is generated if the file is missing or corrupt."""
         with contextlib.suppress(OSError, ValueError):
             keys = self._path.read_text().split()
             if keys and all(_public(key) for key in keys):
@@ -86,13 +85,13 @@ def _new_key() -> str:
 
 
 def _public(key: str) -> str:
-    """Raises ValueError for what is no private key."""
+    """Return the public key for a private key. Raises ValueError if it is invalid."""
     public = X25519PrivateKey.from_private_bytes(base64.b64decode(key, validate=True)).public_key()
     return base64.b64encode(public.public_bytes_raw()).decode()
 
 
 def missing() -> MissingProgram | None:
-    """What this machine lacks for a tunnel, if anything. Loads and starts nothing."""
+    """Return the program that this machine lacks for a tunnel, if any. Loads and starts nothing."""
     if shutil.which("wg") is None:
         return MissingProgram("wg", "wireguard-tools", "it sets up encrypted networks")
     if not _in_kernel() and shutil.which("wireguard-go") is None:
@@ -103,7 +102,7 @@ def missing() -> MissingProgram | None:
 
 
 def _in_kernel() -> bool:
-    """Whether the kernel has WireGuard, or a module that it would load."""
+    """Return whether WireGuard is in the kernel or available as a module."""
     if Path("/sys/module/wireguard").exists():
         return True
     with contextlib.suppress(Unavailable):
@@ -112,7 +111,7 @@ def _in_kernel() -> bool:
 
 
 def _run(*command: str, given: str = "") -> subprocess.CompletedProcess[str]:
-    """Raises Unavailable when the program cannot be run, or does not end."""
+    """Run a program. Raises Unavailable if it cannot be started or times out."""
     try:
         return subprocess.run(
             command,
@@ -130,7 +129,7 @@ def _run(*command: str, given: str = "") -> subprocess.CompletedProcess[str]:
 
 
 class Tunnel:
-    """One agent's tunnel. Its namespace is made when it is first asked for, the device with the first peer."""
+    """One agent's tunnel. Its namespace is created on first use, and its device with the first peer."""
 
     def __init__(self, directory: Path, *, addr: str, port: int) -> None:
         """`addr` is this node's VXLAN endpoint, `port` the UDP port of every node's WireGuard."""
@@ -138,18 +137,20 @@ class Tunnel:
         self._path = directory / "tunnel"
         self._addr = addr
         self._port = port
-        # wireguard-go has its control socket under the device's name in one directory of the whole machine.
+        # wireguard-go names its control socket after the device, in a machine-wide directory, so the name must be
+        # unique.
         self._device = f"wg-{hashlib.sha256(os.fsencode(directory)).hexdigest()[:10]}"
         self._inner: netlink.Socket | None = None
         self._settings = ""
-        """As the device was last told."""
+        """The settings last applied to the device."""
 
     def use_port(self, port: int) -> None:
-        """Have it on another UDP port when it is connected next."""
+        """Use another UDP port from the next `connect` on."""
         self._port = port
 
     def offered_key(self, renew_before: float = 0.0) -> str:
-        """The public key to tell the managers, not made before that time (Unix); "" while WireGuard is missing."""
+        """Return the public key to report to the managers, renewing it if it is older than that Unix time. "" if
+        WireGuard is not installed."""
         if missing():
             return ""
         self.keys.renew(renew_before)
@@ -157,7 +158,8 @@ class Tunnel:
 
     @property
     def route(self) -> netlink.Socket:
-        """A netlink socket in the tunnel: links that it makes send their packets there."""
+        """A netlink socket in the tunnel's namespace. Links created through it send their packets through the
+        tunnel."""
         if self._inner is None:
             enter = namespaces.inside if namespaces.held(self._path) else namespaces.create
             self._inner = enter(self._path, netlink.Socket)
@@ -165,17 +167,16 @@ class Tunnel:
 
     @property
     def control(self) -> Path | None:
-        """Control socket of the wireguard-go that serves the device: a connection to it ends with the program."""
+        """The control socket of the device's wireguard-go. A connection to it closes when that process exits."""
         path = _CONTROL / f"{self._device}.sock"
         return path if self._settings and path.exists() else None
 
     def connect(self, host: netlink.Socket, ends: Mapping[str, str], mtu: int) -> bool:
-        """Have these nodes, and no others, at the other end: public key by VXLAN endpoint, this node's own among
-        them. `host` is a socket of the host's namespace, `mtu` the underlay's less WireGuard's part of a packet.
+        """Set the tunnel's peers to exactly these nodes. `ends` maps VXLAN endpoints to public keys, and includes this
+        node. `host` is a netlink socket in the host's namespace, and `mtu` the underlay MTU minus WireGuard's overhead.
 
-        Returns whether the device had to be made. Raises MissingProgram, Conflict when another program has the
-        port, Unavailable with WireGuard's own words.
-        """
+        Returns whether the device had to be created. Raises MissingProgram, Conflict if another program uses the port,
+        or Unavailable with WireGuard's error message."""
         peers = {addr: key for addr, key in sorted(ends.items()) if addr != self._addr}
         device = next((link for link in self.route.links() if link.name == self._device), None)
         if device is None and not peers:
@@ -185,19 +186,19 @@ class Tunnel:
             self._make(host)
             self._settings = ""
         if settings != self._settings:
-            self._tell(settings)
+            self._apply_settings(settings)
         if device is None or device.mtu != mtu or not device.up or self._moved(device.index):
-            self._raise(mtu)
+            self._bring_up(mtu)
         return device is None
 
     def _moved(self, index: int) -> bool:
-        """Whether the device has the address that this node had before."""
+        """Return whether the device still has this node's previous address."""
         return self._addr not in {
             cidr.partition("/")[0] for at, cidr in self.route.addresses() if at == index
         }
 
     def _text(self, private: str, peers: Mapping[str, str]) -> str:
-        """Settings in the form of wg(8)."""
+        """Return the settings in the format of wg(8)."""
         lines = ["[Interface]", f"PrivateKey = {private}", f"ListenPort = {self._port}"]
         for addr, key in peers.items():
             endpoint, length = (f"[{addr}]", 128) if ":" in addr else (addr, 32)
@@ -206,10 +207,11 @@ class Tunnel:
         return "\n".join(lines) + "\n"
 
     def _make(self, host: netlink.Socket) -> None:
-        """The device, down, in the tunnel."""
+        """Create the device in the tunnel's namespace, down."""
         if reason := missing():
             raise reason
-        host.run([link_messages.link_delete(name=self._device)])  # left by an agent that was killed just here
+        # Left by an agent that was killed at this point
+        host.run([link_messages.link_delete(name=self._device)])
         self._check_port()
         try:
             host.run([link_messages.wireguard(self._device)])
@@ -225,19 +227,19 @@ class Tunnel:
                 raise
 
     def _check_port(self) -> None:
-        """wireguard-go says it to its log alone."""
+        """Check that the UDP port is free, because wireguard-go reports a conflict only in its log."""
         with socket.socket(netlink.family_of(self._addr), socket.SOCK_DGRAM) as item:
             try:
                 item.bind(("", self._port))
             except OSError as exc:
                 raise Conflict(
                     f"UDP port {self._port}, which encrypted networks need on every node, cannot be opened: "
-                    f"{exc.strerror}; `ss -lunp` shows who has it"
+                    f"{exc.strerror}; `ss -lunp` shows which program uses it"
                 ) from exc
 
     def _start_program(self) -> None:
-        """wireguard-go goes into the background once its device is there. It looks the device up once more then, so
-        that cannot be moved away before the program answers."""
+        """Start wireguard-go and wait until it responds. It daemonizes once its device exists and then looks the device
+        up again, so the device must not be moved before that."""
         if shutil.which("wireguard-go") is None:
             raise MissingProgram("wireguard-go", "wireguard-go", "this kernel has no WireGuard")
         done = _run("wireguard-go", self._device)
@@ -246,8 +248,9 @@ class Tunnel:
         if done.returncode:
             raise Unavailable(f"wireguard-go does not start: {_last_line(done)}")
 
-    def _tell(self, settings: str) -> None:
-        """A new private key ends all sessions, and greets the peers anew; else those that stay go on."""
+    def _apply_settings(self, settings: str) -> None:
+        """Apply the settings. A new private key restarts all sessions; otherwise the sessions of remaining peers
+        continue."""
         same_key = settings.splitlines()[1:2] == self._settings.splitlines()[1:2] or not self._settings
         verb = "syncconf" if same_key else "setconf"
         done = namespaces.inside(
@@ -255,12 +258,12 @@ class Tunnel:
         )
         if done.returncode:
             self._settings = ""
-            raise Unavailable(f"WireGuard refuses the nodes of the encrypted networks: {_last_line(done)}")
+            raise Unavailable(f"WireGuard rejected the peers of the encrypted networks: {_last_line(done)}")
         self._settings = settings
         if self.control is not None:
-            _widen(self._device)
+            _enlarge_buffers(self._device)
 
-    def _raise(self, mtu: int) -> None:
+    def _bring_up(self, mtu: int) -> None:
         index = next(link.index for link in self.route.links() if link.name == self._device)
         self.route.run(
             [
@@ -271,30 +274,31 @@ class Tunnel:
         )
 
     def close(self) -> None:
-        """Let go of what is open; the tunnel goes on."""
+        """Close the netlink socket. The tunnel keeps running."""
         if self._inner is not None:
             self._inner.close()
         self._inner, self._settings = None, ""
 
     def remove(self) -> None:
-        """End it; wireguard-go ends with its device. Harmless when there is none."""
+        """Remove the tunnel; wireguard-go exits with its device. Idempotent."""
         if namespaces.held(self._path):
             self.route.run([link_messages.link_delete(name=self._device)])
-            (_CONTROL / f"{self._device}.sock").unlink(missing_ok=True)  # a killed one leaves it
+            # A killed wireguard-go leaves it behind
+            (_CONTROL / f"{self._device}.sock").unlink(missing_ok=True)
         self.close()
         namespaces.drop(self._path)
 
 
-def _widen(device: str) -> None:
-    """Give the UDP sockets of the device's wireguard-go room for what comes while it has no CPU: with the system's
-    default, a fifth of a megabyte, it loses packets by the thousand."""
+def _enlarge_buffers(device: str) -> None:
+    """Enlarge the UDP socket buffers of the device's wireguard-go. With the default of about 200 kB, it drops thousands
+    of packets while it waits for the CPU."""
     for command in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             if command.read_bytes().split(b"\0")[:2] == [b"wireguard-go", device.encode()]:
-                _widen_sockets(int(command.parent.name))
+                _enlarge_buffers_of(int(command.parent.name))
 
 
-def _widen_sockets(pid: int) -> None:
+def _enlarge_buffers_of(pid: int) -> None:
     process = os.pidfd_open(pid)
     try:
         for path in Path(f"/proc/{pid}/fd").iterdir():
@@ -308,7 +312,7 @@ def _widen_sockets(pid: int) -> None:
 
 
 def _borrowed(process: int, descriptor: int) -> socket.socket:
-    """Another process's socket (pidfd_getfd(2))."""
+    """Duplicate another process's socket (pidfd_getfd(2))."""
     found = _libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
     if found < 0:
         code = ctypes.get_errno()

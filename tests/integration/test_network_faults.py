@@ -181,7 +181,7 @@ async def test_one_broken_network_leaves_the_others_alone(lab: Lab) -> None:
 
     machine.inside(occupy)
     await machine.call("apply", everything, (), by_id(*tasks))
-    with pytest.raises(Unavailable, match=r"vxlan vx4097 .* another data path port"):
+    with pytest.raises(Unavailable, match=r"vxlan vx4097 .* a different data path port"):
         await machine.call("attach", tasks[0])
     with pytest.raises((Invalid, Unavailable), match="68 to 65535"):
         await machine.call("attach", tasks[1])

@@ -257,7 +257,7 @@ async def test_drift_is_repaired(lab: Lab) -> None:
 
     namespaces.inside(one.paths.run / "network" / "fabric", damage)
     fixed = await one.call("repair")
-    assert "packet rules of fabric" in fixed and f"add address {vip}/32" in fixed
+    assert "nftables rules of the fabric" in fixed and f"add address {vip}/32" in fixed
     assert "link vx4096" in fixed and "delete neighbour 10.0.1.77" in fixed
     assert await one.call("repair") == []
     namespaces.inside(one.paths.run / "network" / "fabric", lambda: _delete((1 << 26) + 4097))

@@ -1,21 +1,20 @@
-"""What the node's network must look like, as a function of the managers' tables: links, forwarding entries,
-packet rules, names, and each task's interfaces and files.
+"""Computes the node's desired network state from the managers' tables: links, forwarding entries, nftables rules, DNS
+names, and each task's interfaces and files.
 
-The shape. All of a node's overlay networks live in one namespace of their own, the *fabric*: per network a
-bridge, a VXLAN device (its outer packets travel in the host's namespace) and a veth end per local task. One
-veth pair, the *transit*, joins fabric and host. So the overlays' subnets never appear in the host's routing
-table (they may overlap with its LAN), the host's firewall sees one link, and all packet rules for VIPs and
-published ports are written once per node, not once per container: attaching a task costs no rule at all.
+All of a node's overlay networks are in one separate namespace, the *fabric*. Each network has a bridge, a VXLAN device
+(whose outer packets use the host's namespace) and one veth end per local task. One veth pair, the *transit*, connects
+the fabric to the host. As a result, overlay subnets never appear in the host's routing table and may overlap with its
+LAN, the host's firewall sees a single link, and the rules for VIPs and published ports are written once per node:
+attaching a task needs no new rule.
 
-- VIP: an address of the bridge, so that the fabric receives what is sent to it; translated to a healthy member.
-  Bridged answers pass connection tracking (br_netfilter, switched on for the fabric alone) and are translated
-  back, so that members see the client's own address. Without a healthy member the fabric itself answers:
-  refused.
-- Published port: the host translates to the transit address, the fabric from there to a target. The client's
-  address is kept all the way, to targets on other nodes too: packets to those are sent to the other node's
-  bridge (`node_mac`), whose fabric remembers by which node a connection came in and returns answers that way.
-- Connections that came in through the transit are marked, and their answers leave by it whatever the client's
-  address is.
+- A VIP is an address of the bridge, so the fabric receives its traffic and translates it to a healthy
+  member. Bridged replies pass through connection tracking (br_netfilter, enabled only in the fabric) and are
+  translated back, so members see the client's real address. Without a healthy member, the fabric refuses
+  the connection.
+- For a published port, the host translates to the transit address, and the fabric from there to a target.
+  The client's address is preserved, even for targets on other nodes. Packets for those are sent to the other
+  node's bridge (`node_mac`), whose fabric records the ingress node and sends replies back through it.
+- Connections that came in through the transit are marked, and their replies leave through it regardless of
+  the client's address.
 
-Pure: no clock, no I/O, no chance.
-"""
+Pure: no clock, I/O or randomness."""

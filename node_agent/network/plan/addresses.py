@@ -1,4 +1,4 @@
-"""The addresses and device names that every node can tell by itself: MACs, the transit, bridges and links."""
+"""The addresses and device names that each node derives without coordination: MACs, the transit, bridges and links."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ from pyswarm.errors import Unavailable
 from pyswarm.objects import Member, Network
 
 LOCAL_SUBNET = ipaddress.IPv4Network("172.31.240.0/20")
-"""Node-local bridge for tasks that ask for no network: egress and host-mode ports, nothing else. It exists in
-the fabric alone, so it collides with nothing outside."""
+"""The node-local bridge for tasks without networks, which provides only outbound access and host-mode ports. It exists
+only in the fabric, so it cannot conflict with outside subnets."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Node:
-    """This node, as its network sees it."""
+    """This node's network addresses and MTU."""
 
     id: str
     addr: str
     """Its VXLAN endpoint."""
     underlay_mtu: int
     host_address: str
-    """The host's end of the transit, without prefix; its prefix is /24."""
+    """The address of the host's end of the transit, in a /24."""
     fabric_address: str
 
     @property
@@ -37,13 +37,14 @@ class Node:
         return transit6(self.fabric_address)
 
     def bound_address(self, index: int) -> str:
-        """Transit address that stands for the `index`-th address of the host with ports of its own."""
+        """Return the transit address that represents the `index`-th host address with ports bound specifically to
+        it."""
         return str(ipaddress.ip_address(self.fabric_address) + 1 + index)
 
 
 @lru_cache(maxsize=4096)
 def node_key(addr: str) -> int:
-    """A number of 32 bits that stands for a node: its IPv4 address, or a digest of its IPv6 one."""
+    """Return a 32-bit number that identifies a node: its IPv4 address, or a hash of its IPv6 address."""
     parsed = ipaddress.ip_address(addr)
     if isinstance(parsed, ipaddress.IPv4Address):
         return int(parsed)
@@ -52,13 +53,13 @@ def node_key(addr: str) -> int:
 
 @lru_cache(maxsize=4096)
 def node_mac(addr: str) -> str:
-    """MAC of the bridges on the node with this VXLAN endpoint: known everywhere, no exchange needed."""
+    """Return the MAC of the bridges on the node with this VXLAN endpoint. Every node can derive it."""
     return (b"\x02\x43" + node_key(addr).to_bytes(4, "big")).hex(":")
 
 
 @lru_cache(maxsize=16384)
 def task_mac(address: str) -> str:
-    """MAC of an interface from its first address, as Docker derives it: 02:42 and the IPv4 address."""
+    """Derive an interface's MAC from its first address as Docker does: 02:42 followed by the IPv4 address."""
     parsed = ipaddress.ip_address(address.partition("/")[0])
     if isinstance(parsed, ipaddress.IPv4Address):
         return (b"\x02\x42" + parsed.packed).hex(":")
@@ -66,9 +67,9 @@ def task_mac(address: str) -> str:
 
 
 def transit_addresses(prefix: str, taken: Collection[str] = ()) -> tuple[str, str]:
-    """(host, fabric) addresses of the transit: link-local, by the agent's prefix, so that several agents of
-    one machine differ; not in a /24 of `taken` (addresses), and never in that of the clouds' metadata
-    services. Raises Unavailable when there is none left."""
+    """Choose the transit's (host, fabric) addresses. They are link-local and derived from the agent's prefix, so that
+    agents on one machine differ. They avoid the /24 of every address in `taken`, and that of cloud metadata services.
+    Raises Unavailable if no subnet is free."""
     first = int.from_bytes(hashlib.sha256(prefix.encode()).digest()[:2], "big")
     used = {address.rpartition(".")[0] for address in taken}
     for step in range(_TRANSIT_SUBNETS):
@@ -84,8 +85,8 @@ TRANSIT6_PREFIX = 120
 
 
 def transit6(address: str) -> str:
-    """The transit's IPv6 address beside this IPv4 one, unique where that is. Not link-local ones: the kernel forwards
-    nothing from those."""
+    """Derive the transit's IPv6 address from its IPv4 address. It is not link-local, because the kernel does not
+    forward from those addresses."""
     return str(_TRANSIT6 + int(ipaddress.IPv4Address(address))) if address else ""
 
 
@@ -99,7 +100,7 @@ def short_hash(text: str) -> str:
 
 @lru_cache(maxsize=16384)
 def veth_name(task_id: str, position: int) -> str:
-    """Name of the fabric's end of a task's veth."""
+    """Return the name of the fabric's end of a task's veth."""
     return f"t{hashlib.sha256(task_id.encode()).hexdigest()[:10]}.{position}"
 
 
@@ -112,7 +113,7 @@ def is_v4(address: str) -> bool:
 
 
 def by_address(members: Iterable[Member]) -> list[Member]:
-    """Sorted, with a member for each address: one with two families is there twice."""
+    """Return one member per address, sorted. A dual-stack member appears twice."""
     every = [*members]
     every += [replace(m, address=m.address6, mac_address=member_mac(m)) for m in every if m.address6]
     return sorted(every, key=lambda member: (member.address, member.task_id))
@@ -123,7 +124,7 @@ def v4_addresses(cidrs: Iterable[str]) -> list[str]:
 
 
 def local_address(taken: Iterable[str]) -> str:
-    """The lowest free address of the node-local bridge. Raises Unavailable when all are in use."""
+    """Return the lowest free address on the node-local bridge. Raises Unavailable if all are in use."""
     used = set(taken)
     for number in range(2, LOCAL_SUBNET.num_addresses - 1):
         candidate = str(LOCAL_SUBNET[number])

@@ -1,4 +1,4 @@
-"""A container's host name and /etc/hosts."""
+"""Builds a container's hostname and /etc/hosts."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from pyswarm.specs import ContainerSpec
 
 
 def hostname(task: Task) -> str:
-    """The container's host name: the spec's, or the beginning of its id."""
+    """Return the container's hostname: the spec's, or its short id."""
     return task.spec.container.hostname or task.short_id
 
 
 def hosts_file(task: Task, plan: TaskPlan, host_address: str) -> str:
-    """/etc/hosts in Docker's form: loopback, extra hosts, then this container's own addresses."""
+    """Return /etc/hosts in Docker's format: loopback, extra hosts, then the container's own addresses."""
     spec = task.spec.container
     lines = ["127.0.0.1\tlocalhost"]
     lines += ["::1\tlocalhost ip6-localhost ip6-loopback", "fe00::\tip6-localnet", "ff00::\tip6-mcastprefix"]
@@ -29,7 +29,8 @@ def hosts_file(task: Task, plan: TaskPlan, host_address: str) -> str:
 
 
 def extra_hosts(spec: ContainerSpec, host_address: str) -> list[str]:
-    """The spec's hosts; `host-gateway` stands for the address at which the container reaches the host."""
+    """Return the lines for the spec's extra hosts. `host-gateway` becomes the address at which the container reaches
+    the host."""
     lines: list[str] = []
     for entry in spec.hosts:
         address, _, names = entry.partition(" ")

@@ -1,4 +1,4 @@
-"""A task's interfaces: names, addresses, and which of them is the way out."""
+"""Plans a task's interfaces: their names, addresses and default routes."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from pyswarm.validation.lan_networks import Lan, lan_of
 
 
 def reaches_outside(task: Task, tables: Mapping[str, NetworkTable]) -> bool:
-    """Whether the task may open connections to the outside: on a network that is not internal. The ingress network,
-    which it has for its published ports, is only one where it has no other."""
+    """Return whether the task may open outbound connections, which requires a non-internal network. The ingress network
+    counts only if the task has no other network."""
     networks = [tables[a.network_id].network.spec for a in task.networks if a.network_id in tables]
     own = [spec for spec in networks if not spec.ingress]
     return not task.networks or any(not spec.internal for spec in own or networks)
@@ -32,31 +32,31 @@ class Interface:
     mtu: int
     addresses: tuple[str, ...]
     gateways: tuple[str, ...] = ()
-    """Gateways of default routes through this interface, by either family; () when it is not the way out."""
+    """The gateways of the default routes through this interface, for both families. () if it has no default route."""
     source_gateways: tuple[tuple[str, str], ...] = ()
-    """(own address, gateway): what is sent from that address leaves by this interface (answers to clients outside)."""
+    """(own address, gateway) pairs: packets from that address leave through this interface, so that replies reach
+    external clients."""
     lan: Lan | None = None
-    """Of a link on the machine's own network, which has no bridge of ours."""
+    """Set for a macvlan or ipvlan interface, which has no bridge in the fabric."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskPlan:
-    """A task's namespace."""
+    """The plan for a task's network namespace."""
 
     interfaces: tuple[Interface, ...] = ()
     ipv6: bool = False
     forwards_dns: bool = True
-    """Whether names outside are resolved for it."""
+    """Whether external names are resolved for it."""
 
 
 def plan_task(
     task: Task, tables: Mapping[str, NetworkTable], plans: Mapping[str, NetworkPlan], local_address: str = ""
 ) -> TaskPlan:
-    """Interfaces in the order of the attachments. The way out is the non-internal network with the highest
-    gw_priority, then priority, then the first; the ingress network only when there is no other.
+    """Plan a task's interfaces in attachment order. The default route uses the non-internal network with the highest
+    gw_priority, then the highest priority, then the first. The ingress network is used only if there is no other.
 
-    `local_address` is for a task without networks. Raises Unavailable when a network's table is not here.
-    """
+    `local_address` is for a task without networks. Raises Unavailable if a network's table has not arrived."""
     if task.spec.container.network_mode == "none":
         return TaskPlan(forwards_dns=False)
     if not task.networks:
@@ -81,7 +81,7 @@ def plan_task(
             [v4 for v4, carrier in ways_out.items() if carrier == position],
             answers=network.spec.ingress or position == way_in != ways_out[True],
         )
-        # With the masks that Docker gives them.
+        # Use the same prefix lengths as Docker.
         more = (f"{ip}/{16 if is_v4(ip) else 64}" for ip in wish.link_local)
         interface = replace(
             made,
@@ -105,8 +105,8 @@ def _interface(
     *,
     answers: bool,
 ) -> Interface:
-    """The interface of an attachment, without name and index; it carries the default routes of the families that
-    `carries` has, True for IPv4, and with `answers` also what is sent from its own addresses."""
+    """Plan an attachment's interface, without its name and index. It gets the default route for each family in
+    `carries` (True for IPv4). With `answers`, packets from its own addresses also leave through it."""
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
     addresses = tuple(a for a in attachment.addresses if network.spec.enable_ipv6 or is_v4(a))
     source_gateways: tuple[tuple[str, str], ...] = ()
@@ -149,8 +149,8 @@ def attachment_spec(task: Task, network_id: str) -> NetworkAttachmentSpec:
 def default_route(
     task: Task, tables: Mapping[str, NetworkTable], *, v4: bool = True, published: bool = False
 ) -> int | None:
-    """Position of the attachment that carries the family's default route; with `published`, of the one by which clients
-    of published ports come, which is the same unless that is the machine's own network."""
+    """Return the position of the attachment with the family's default route. With `published`, return the one on which
+    clients of published ports arrive, which differs only if the default route is on a macvlan or ipvlan network."""
     ranked: list[tuple[bool, int, int, int]] = []
     for position, attachment in enumerate(task.networks):
         network = tables[attachment.network_id].network
@@ -163,14 +163,14 @@ def default_route(
 
 
 def _leads_out(network: Network, *, v4: bool) -> bool:
-    """The ingress network has IPv4 alone."""
+    """Return whether the network can provide a default route for the family. The ingress network has only IPv4."""
     there = v4 or (network.spec.enable_ipv6 and not network.spec.ingress)
     gateways = [pool.gateway for pool in network.pools if pool.gateway]
     return there and not network.spec.internal and any(is_v4(gateway) is v4 for gateway in gateways)
 
 
 def links(task: Task, plan: TaskPlan, places: Sequence[str]) -> Mapping[int, Interface]:
-    """The interfaces of a task that was connected anew, by the positions of its networks."""
+    """Return the interfaces of a reconnected task, keyed by the position of their networks in `places`."""
     found: dict[int, Interface] = {}
     for attachment, interface in zip(task.networks, plan.interfaces, strict=True):
         position = places.index(attachment.network_id)
@@ -180,11 +180,12 @@ def links(task: Task, plan: TaskPlan, places: Sequence[str]) -> Mapping[int, Int
 
 
 NOWHERE = "-"
-"""Stands for a network where a task has no link any more."""
+"""Marks a position whose network was disconnected."""
 
 
 def places(before: Sequence[str], now: Sequence[str]) -> tuple[str, ...]:
-    """The networks of a task by the position of their links, which stay where they are: new ones fill the gaps."""
+    """Return a task's networks by interface position. Existing networks keep their position, and new ones fill the
+    gaps."""
     found = [network if network in now else NOWHERE for network in before]
     for network in now:
         if network not in found:

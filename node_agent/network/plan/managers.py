@@ -1,4 +1,4 @@
-"""The managers' own ports, at which containers have no business."""
+"""Blocks containers from reaching the managers' ports."""
 
 from __future__ import annotations
 
@@ -12,17 +12,18 @@ from node_agent.network.plan.published_ports import PortPlan
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ManagerPorts:
-    """Where managers listen for machines and for each other."""
+    """The addresses and ports on which managers listen for nodes and for each other."""
 
     addresses: frozenset[str] = frozenset()
     ports: tuple[int, ...] = ()
-    """TCP."""
+    """TCP ports."""
     here: bool = False
-    """Whether this node is one: then they are closed at all of its addresses."""
+    """Whether this node is a manager. If so, the ports are blocked on all its addresses."""
 
 
 def manager_ports(managers: Iterable[str], ports: Iterable[int], *, here: bool) -> ManagerPorts:
-    """`managers` are `host:port`; only IP addresses can be told apart in packets."""
+    """Build ManagerPorts from `host:port` strings. Host names are skipped, because rules can match only IP
+    addresses."""
     found: set[str] = set()
     for place in managers:
         with suppress(ValueError):
@@ -31,7 +32,7 @@ def manager_ports(managers: Iterable[str], ports: Iterable[int], *, here: bool) 
 
 
 def keep_from(plan: PortPlan, managers: ManagerPorts) -> PortPlan:
-    """The plan with these ports closed to containers: on their way out, and at this machine itself."""
+    """Return the plan with these ports blocked for containers, both on other machines and on this one."""
     own = {str(port): "" for port in managers.ports} if managers.here else {}
     there: dict[bool, dict[str, str]] = {True: {}, False: {}}
     for address in sorted(managers.addresses):

@@ -1,4 +1,4 @@
-"""What one network needs on this node: its bridge and VXLAN device, forwarding entries, rules for its VIPs."""
+"""Plans one network on this node: its bridge and VXLAN device, forwarding entries and VIP rules."""
 
 from __future__ import annotations
 
@@ -30,26 +30,27 @@ MTU_OPTION = "com.docker.network.driver.mtu"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Peer:
-    """Another node on the ingress network: how answers to what it let in get back to it."""
+    """Another node on the ingress network, and the route for replies to connections that entered through it."""
 
     mark: int
-    """Connection mark and routing table."""
+    """The connection mark, which is also the routing table's number."""
     gateway: str
-    """Stands for the node in the routing table."""
+    """A placeholder address for the node in the routing table."""
     mac: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NetworkPlan:
-    """What one network needs on this node."""
+    """The desired state of one network on this node."""
 
     network_id: str
     bridge: str
     vxlan: str
-    """"" for a network without VNI: it stays on this node. Another name when it is encrypted, so that a device made
-    for traffic in clear is never taken for it."""
+    """The VXLAN device's name, or "" for a node-local network without a VNI. Encrypted networks use a different name,
+    so that an unencrypted device is never reused for them."""
     index: int
-    """Of the bridge; the VXLAN device has `vxlan_index`. Chosen by us, so that no message has to ask."""
+    """The bridge's interface index; `vxlan_index` is the VXLAN device's. We choose both, which saves looking them
+    up."""
     vxlan_index: int
     vni: int
     mac: str
@@ -58,28 +59,28 @@ class NetworkPlan:
     addresses: frozenset[str] = frozenset()
     """CIDRs on the bridge: gateways, and VIPs as /32 and /128."""
     routes: frozenset[str] = frozenset()
-    """Subnets without a gateway of ours, reached over the bridge all the same."""
+    """Subnets without a gateway on the bridge, which still need a route through it."""
     neighbours: frozenset[tuple[str, str]] = frozenset()
     """(address, MAC) of every member."""
     forwards: frozenset[tuple[str, str]] = frozenset()
-    """(MAC, VXLAN endpoint) of what is on other nodes."""
+    """(MAC, VXLAN endpoint) of the members on other nodes."""
     peers: frozenset[Peer] = frozenset()
     rules: Ruleset = field(default_factory=Ruleset)
     rules6: Ruleset = field(default_factory=Ruleset)
-    """The same for IPv6, in a table of its own."""
+    """The IPv6 rules, which are in a separate table."""
     targets: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
-    """VIP -> the addresses that may answer for it: connections to others are stale."""
+    """VIP -> its valid backends. Connections to other addresses are stale."""
     reachable: frozenset[str] = frozenset()
-    """The members' addresses, but of those whose node is lost."""
+    """The members' addresses, except those on lost nodes."""
     encrypted: bool = False
     lan: Lan | None = None
-    """Of a network that the machines have already. There is nothing to make then but the tasks' own links."""
+    """Set for a macvlan or ipvlan network, for which only the tasks' own links are created."""
     tunnel_ends: Mapping[str, str] = field(default_factory=dict[str, str])
-    """VXLAN endpoint -> WireGuard's public key, of the nodes on an encrypted network, this one among them."""
+    """VXLAN endpoint -> WireGuard public key, for all nodes on an encrypted network including this one."""
 
     @property
     def leads_out6(self) -> bool:
-        """Whether its tasks have a way out by IPv6, which the machine has to forward then."""
+        """Whether its tasks have outbound IPv6 access, which requires IPv6 forwarding on the host."""
         return bool(self.rules6.elements.get("egress"))
 
 
@@ -89,27 +90,28 @@ NOTHING = NetworkPlan(
 
 
 def tunnel_mtu(node: Node) -> int:
-    """What is left of the underlay's MTU after WireGuard's 32 bytes, UDP's and IP's, and the up to 15 by which
-    wireguard-go pads a packet even where that makes it larger than the wire takes."""
+    """Return the underlay MTU minus the WireGuard (32 bytes), UDP and IP headers, and minus up to 15 bytes of padding,
+    which wireguard-go adds even beyond the MTU."""
     return node.underlay_mtu - (96 if ":" in node.addr else 80)
 
 
 def overlay_mtu(network: Network, node: Node) -> int:
-    """MTU of a network: its option, or what is left of the underlay's after VXLAN's 50 bytes (70 over IPv6), and
-    WireGuard's when it is encrypted. Raises Invalid for an option that is no number."""
+    """Return a network's MTU: its option, or the underlay MTU minus the VXLAN overhead (50 bytes, or 70 over IPv6) and,
+    if encrypted, WireGuard's. Raises Invalid if the option is not a valid number."""
     option = network.spec.driver.options.get(MTU_OPTION, "")
     if not option:
         underlay = tunnel_mtu(node) if network.spec.encrypted else node.underlay_mtu
         return underlay - (70 if ":" in node.addr else 50)
     if not option.isdigit() or not 68 <= int(option) <= 65535:
         raise Invalid(
-            f"network {network.spec.name}: option {MTU_OPTION} is {option!r}; give a number from 68 to 65535"
+            f"network {network.spec.name}: option {MTU_OPTION} is {option!r}; use a number from 68 to 65535"
         )
     return int(option)
 
 
 def unreached(table: NetworkTable, node: Node) -> Sequence[str]:
-    """VXLAN endpoints of the other nodes on an encrypted network that have no WireGuard: nothing is sent to them."""
+    """Return the VXLAN endpoints of the other nodes on an encrypted network that lack WireGuard. No traffic is sent to
+    them."""
     if not table.network.spec.encrypted:
         return ()
     ends = {end.node_addr for end in table.tunnel_ends}
@@ -126,7 +128,7 @@ _MOST_GONE = 64
 def gone_addresses(
     former: NetworkTable | None, table: NetworkTable, gone: Iterable[str] = ()
 ) -> tuple[str, ...]:
-    """Addresses that tasks had until lately: those that were `gone` before, and those that left with this table."""
+    """Return the addresses of recently removed tasks: those already `gone`, plus those that this table removed."""
     now = {member.address for member in by_address(table.members)}
     left = [member.address for member in by_address(former.members)] if former is not None else []
     return tuple(address for address in dict.fromkeys((*gone, *left)) if address not in now)[-_MOST_GONE:]
@@ -135,8 +137,8 @@ def gone_addresses(
 def plan_network(
     table: NetworkTable, node: Node, ingress: Sequence[IngressPort] = (), gone: Iterable[str] = ()
 ) -> NetworkPlan:
-    """What `table` needs on this node; `ingress` only matters for the ingress network. Connections to addresses that
-    are `gone` are refused, like those to tasks that are lost with their node."""
+    """Plan a network on this node. `ingress` is used only for the ingress network. Connections to addresses that are
+    `gone` are refused, like those to tasks on lost nodes."""
     network = table.network
     if (lan := lan_of(network.spec.driver)) is not None:
         return replace(NOTHING, network_id=network.id, ipv6=network.spec.enable_ipv6, lan=lan)
@@ -193,7 +195,7 @@ def sorted_peers(peers: Iterable[Peer]) -> list[Peer]:
 
 
 def local_plan(node: Node) -> NetworkPlan:
-    """The node-local bridge of tasks without networks."""
+    """Plan the node-local bridge for tasks without networks."""
     gateway = str(LOCAL_SUBNET[1])
     return NetworkPlan(
         network_id="",
@@ -248,8 +250,8 @@ def _services(
     *,
     v4: bool,
 ) -> Ruleset:
-    """What both families have: the VIPs, of which one without a healthy member has no rule, so that the fabric
-    refuses, the addresses of the tasks here, and those at which nobody is."""
+    """Return the rules that both families share: the VIPs, the local tasks' addresses and the refused addresses. A VIP
+    without a healthy member gets no rule, so the fabric refuses its connections."""
     chains: dict[str, tuple[str, ...]] = {}
     vips: dict[str, str] = {}
     for vip, addresses in targets.items():
@@ -265,7 +267,7 @@ def _services(
 
 
 def _targets(ingress: Sequence[IngressPort]) -> list[tuple[str, str, str]]:
-    """(address, node endpoint, MAC) of every ingress target, once each."""
+    """Return the distinct (address, node endpoint, MAC) of all ingress targets."""
     found = {
         (target.address, target.node_addr, target.mac_address) for port in ingress for target in port.targets
     }
@@ -290,7 +292,8 @@ def _peers(table: NetworkTable, node: Node, ingress: Sequence[IngressPort]) -> f
 def _neighbours(
     table: NetworkTable, node: Node, members: Sequence[Member], ingress: Sequence[IngressPort]
 ) -> frozenset[tuple[str, str]]:
-    """On the ingress network a remote address is reached through its node, elsewhere directly."""
+    """Return the neighbour entries. On the ingress network a remote address gets its node's MAC; on other networks, its
+    own."""
     found: dict[str, str] = {}
     through_nodes = table.network.spec.ingress
     if through_nodes:

@@ -1,4 +1,4 @@
-"""Published ports: the host's and the fabric's rules for them."""
+"""Plans the host's and the fabric's rules for published ports."""
 
 from __future__ import annotations
 
@@ -17,37 +17,37 @@ from pyswarm.validation.validate import is_ip
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Published:
-    """A host-mode port that is open: `port.published_port` is the port in use."""
+    """An open host-mode port. `port.published_port` is the port number in use."""
 
     task_id: str
     port: PortConfig
     address: str
-    """Of the task."""
+    """The task's address."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PortPlan:
-    """Published ports: the host's and the fabric's rules, and the transit addresses that stand for those
-    addresses of the host that have ports of their own."""
+    """The host's and the fabric's rules for published ports, and the transit addresses that represent host addresses
+    with their own port bindings."""
 
     host: Ruleset = field(default_factory=Ruleset)
     fabric: Ruleset = field(default_factory=Ruleset)
     host6: Ruleset = field(default_factory=Ruleset)
     fabric6: Ruleset = field(default_factory=Ruleset)
     aliases: frozenset[str] = frozenset()
-    """More addresses on the fabric's end of the transit."""
+    """Additional addresses on the fabric's end of the transit."""
     targets: Mapping[tuple[str, str, int], tuple[str, ...]] = field(
         default_factory=dict[tuple[str, str, int], tuple[str, ...]]
     )
-    """(transit address, protocol, port) -> the addresses that may answer for it."""
+    """(transit address, protocol, port) -> its valid backends."""
 
 
 def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> dict[str, str]:
-    """For tasks of this node: address on the ingress network -> address that really gets the connections.
+    """Map each local task's ingress address to the address that actually receives its connections.
 
-    It is the one on the network that carries the default route. A UDP server on all addresses answers from
-    the address that the route to its client begins at: with any other its answers would come from a stranger.
-    """
+    That is its address on the network with the default route. A UDP server bound to all addresses replies from the
+    source address of its route to the client, so with any other target the replies would come from an unexpected
+    address."""
     ingress = {key for key, table in tables.items() if table.network.spec.ingress}
     found: dict[str, str] = {}
     for task in tasks:
@@ -65,7 +65,7 @@ def answer_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) 
 
 
 def outgoing_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]) -> list[str]:
-    """Addresses on the ingress network from which connections may be opened to the outside."""
+    """Return the ingress addresses that may open outbound connections."""
     return [
         address
         for task in tasks
@@ -78,20 +78,20 @@ def outgoing_addresses(tasks: Iterable[Task], tables: Mapping[str, NetworkTable]
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """Where a task of this node may serve clients of a published port."""
+    """An address and port at which a local task may serve clients of a published port."""
 
     task_id: str
     protocol: str
     port: int
     address: str
-    """IPv4: what the port's rules lead to."""
+    """The IPv4 address that the port's rules forward to."""
     address6: str
 
 
 def servers6(
     tasks: Iterable[Task], tables: Mapping[str, NetworkTable], published: Iterable[Published]
 ) -> list[Server]:
-    """The servers of this node's tasks that have a way back to IPv6 clients outside."""
+    """Return the servers of local tasks that have a route back to external IPv6 clients."""
     host_mode = {item.task_id: item.address for item in published}
     found: list[Server] = []
     for task in tasks:
@@ -117,9 +117,9 @@ def plan_ports(
     outgoing: Iterable[str] = (),
     open6: Iterable[Server] = (),
 ) -> PortPlan:
-    """Rules for all published ports; `answers` and `outgoing` are the `answer_addresses` and `outgoing_addresses` of
-    this node's tasks, `open6` those of its `servers6` that listen at IPv6. Of two that want the same port the first in
-    order wins: ingress before host mode (the allocator and `publish` refuse such pairs before)."""
+    """Plan the rules for all published ports. `answers` and `outgoing` come from `answer_addresses` and
+    `outgoing_addresses`; `open6` are the `servers6` that listen on IPv6. If two entries want the same port, the first
+    wins, with ingress before host mode (the allocator and `publish` normally reject such conflicts earlier)."""
     wanted: dict[tuple[str, str, int], tuple[tuple[str, ...], int]] = {}
     for entry in sorted(ingress, key=lambda entry: (entry.service_id, entry.port.target_port)):
         if entry.port.published_port and _serves(entry.port.host_ip):
@@ -168,8 +168,8 @@ def plan_ports(
 def _plan_ports6(
     wanted: Mapping[tuple[str, str, int], tuple[Sequence[str], int]], node: Node, open6: Iterable[Server]
 ) -> tuple[Ruleset, Ruleset, dict[tuple[str, str, int], tuple[str, ...]]]:
-    """The rules of host and fabric for IPv6 clients, and who may answer: for ports whose every server is here and
-    listens at IPv6. Clients of others are carried (`relay`)."""
+    """Return the host's and the fabric's IPv6 rules, and the valid backends, for ports whose servers are all local and
+    listen on IPv6. `relay` proxies the IPv6 clients of other ports."""
     served = {(server.address, server.protocol, server.port): server.address6 for server in open6}
     frontend = node.fabric_address6
     ports: dict[str, str] = {}
@@ -194,7 +194,8 @@ def _plan_ports6(
 
 
 def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
-    """TCP and UDP ports that are published on every address of the node, and where each leads to from the host."""
+    """Return the TCP and UDP ports that are published on all of the node's addresses, each with its destination as seen
+    from the host."""
     found: dict[tuple[str, int], tuple[str, int]] = {}
     for key, frontend in ports.host.elements.get("ports", {}).items():
         (protocol, number), (address, port) = key.split(" . "), frontend.split(" . ")
@@ -204,7 +205,7 @@ def relayed(ports: PortPlan) -> dict[tuple[str, int], tuple[str, int]]:
 
 
 def _serves(host_ip: str) -> bool:
-    """Ports are published on IPv4; `::` is every address, and so theirs too."""
+    """Return whether a port can be published on this address: IPv4 addresses, and `::`, which means all addresses."""
     return not bound_host(host_ip) or (is_v4(host_ip) and is_ip(host_ip))
 
 
@@ -213,12 +214,12 @@ def _key(port: PortConfig) -> tuple[str, str, int]:
 
 
 def bound_host(host_ip: str) -> str:
-    """ "" for every address."""
+    """Return the address to bind, or "" for all addresses."""
     return "" if host_ip in ("", "0.0.0.0", "::") else host_ip
 
 
 def published_address(task: Task, tables: Mapping[str, NetworkTable], local_address: str) -> str:
-    """The task's address that host-mode ports lead to. Raises Invalid when no network of it is reachable."""
+    """Return the task address that host-mode ports forward to. Raises Invalid if none of its networks is reachable."""
     if not task.networks and local_address:
         return local_address
     way_in = default_route(task, tables, published=True)

@@ -1,4 +1,4 @@
-"""A container's /etc/resolv.conf, from its spec and the host's."""
+"""Builds a container's /etc/resolv.conf from its spec and the host's resolv.conf."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ RESOLVER = "127.0.0.11"
 
 
 def resolv_file(spec: ContainerSpec, host: ResolvConf) -> str:
-    """/etc/resolv.conf of a container with the resolver in its namespace: search domains and options are the
-    spec's, else the host's; `ndots:0` unless said otherwise. The search domain `.` means none."""
+    """Return /etc/resolv.conf for a container that uses the embedded resolver. Search domains and options come from the
+    spec, or else from the host. `ndots:0` is the default, and the search domain `.` means none."""
     options = list(spec.dns_options or host.options)
     if not any(option.startswith("ndots:") for option in options):
         options.append("ndots:0")
@@ -20,7 +20,7 @@ def resolv_file(spec: ContainerSpec, host: ResolvConf) -> str:
 
 
 def host_resolv_file(spec: ContainerSpec, host: ResolvConf) -> str:
-    """/etc/resolv.conf of a container in the host's namespace, or without a network."""
+    """Return /etc/resolv.conf for a container with host networking or no network."""
     servers = spec.dns_nameservers or host.nameservers
     return _text(servers, spec.dns_search or host.search, spec.dns_options or host.options)
 
@@ -37,7 +37,7 @@ def _text(servers: Sequence[str], domains: Sequence[str], options: Sequence[str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResolvConf:
-    """What a resolv.conf says (resolv.conf(5)); the last `search` or `domain` wins."""
+    """A parsed resolv.conf (resolv.conf(5)). The last `search` or `domain` line wins."""
 
     nameservers: tuple[str, ...] = ()
     search: tuple[str, ...] = ()
@@ -45,7 +45,7 @@ class ResolvConf:
 
 
 def parse_resolv(text: str) -> ResolvConf:
-    """Read a resolv.conf; lines that mean nothing here are skipped, as resolvers do."""
+    """Parse a resolv.conf, skipping unknown lines as resolvers do."""
     servers: list[str] = []
     search: tuple[str, ...] = ()
     options: list[str] = []

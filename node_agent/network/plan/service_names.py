@@ -1,4 +1,4 @@
-"""The names that tasks find each other by: one zone a network."""
+"""Service discovery: builds one DNS zone per network."""
 
 from __future__ import annotations
 
@@ -16,20 +16,21 @@ Names = Mapping[str, tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Zone:
-    """The names of one network."""
+    """The DNS names of one network."""
 
     network: str
-    """Its name: `web.NETWORK` is the same as `web`."""
+    """The network's name. `web.NETWORK` resolves like `web`."""
     names: Names
     reverse: Mapping[str, str]
     """Address -> name."""
     subnets: tuple[str, ...] = ()
     stacks: Mapping[str, Names] = field(default_factory=dict[str, Names])
-    """The names that each stack has here: what its own tasks mean by them, whoever else has them."""
+    """Each stack's own names on this network. For its tasks they take precedence over the same names in other
+    stacks."""
 
 
 def zone(table: NetworkTable) -> Zone:
-    """Names of a network: services (VIP, or all healthy members), `tasks.NAME`, tasks and host names."""
+    """Build a network's zone: services (their VIP, or all healthy members), `tasks.NAME`, task names and hostnames."""
     stacks: dict[str, dict[str, dict[str, None]]] = {"": {}}
     reverse: dict[str, str] = {}
     healthy: dict[str, list[str]] = {}
@@ -76,7 +77,7 @@ def _service_names(entry: ServiceEntry) -> list[str]:
 
 
 def linked(zones: Sequence[Zone], links: Mapping[str, str], stack: str = "") -> Zone:
-    """The names that one task alone has for others, as far as those are there: they come before all others."""
+    """Build a zone of one task's link aliases whose targets exist. It takes precedence over all other zones."""
     names = {
         alias: found for alias, target in links.items() if (found := lookup(zones, target, stack)) is not None
     }
@@ -84,9 +85,8 @@ def linked(zones: Sequence[Zone], links: Mapping[str, str], stack: str = "") -> 
 
 
 def lookup(zones: Sequence[Zone], name: str, stack: str = "") -> tuple[str, ...] | None:
-    """Addresses of a lower-case name without its final dot, for a task of that stack: its own stack's on any of its
-    networks, else from the first network that has it, in the task's order. None when it is no name of these networks.
-    """
+    """Resolve a lower-case name (without the final dot) for a task in `stack`. The stack's own names on any of the
+    task's networks come first, then the first network that has the name. Returns None if no network has it."""
     for zone in zones if stack else ():
         found = _named(zone.stacks.get(stack, {}), name, zone.network)
         if found is not None:
@@ -106,14 +106,14 @@ def _named(names: Names, name: str, network: str) -> tuple[str, ...] | None:
 
 
 def by_priority(task: Task) -> tuple[str, ...]:
-    """Ids of the task's networks in the order in which names are looked up: `priority`, then as they were given."""
+    """Return the ids of the task's networks in DNS lookup order: by `priority`, then in the order given."""
     priority = {spec.target: spec.priority for spec in task.spec.networks}
     ids = [attachment.network_id for attachment in task.networks]
     return tuple(sorted(ids, key=lambda network_id: -priority.get(network_id, 0)))
 
 
 def reverse_lookup(zones: Sequence[Zone], address: str) -> str | None:
-    """`NAME.NETWORK` of an address; "" when it lies in one of the networks and has no name; else None."""
+    """Return `NAME.NETWORK` for an address, "" if it is in one of the networks but has no name, or otherwise None."""
     for candidate in zones:
         if address in candidate.reverse:
             return f"{candidate.reverse[address]}.{candidate.network}".rstrip(".")
