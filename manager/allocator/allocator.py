@@ -154,7 +154,7 @@ class Allocator:
         if before is not None:
             kept = claims_of(after)
             had = claims_of(before)
-            if any(port not in kept.ports for port in had.ports):
+            if not set(had.ports) <= set(kept.ports):
                 keys.append(PORTS)
             networks = dict.fromkeys(id for id, _ in had.addresses if (id, _) not in kept.addresses)
             networks.update(dict.fromkeys(n.target for n in before.spec.task.networks))

@@ -48,12 +48,8 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
     wishes = Counter(spec.ports)
     kept: list[PortConfig] = []
     for port in endpoint.ports:
-        wish = (
-            port
-            if wishes[port] > 0
-            else next((w for w in wishes if answers(port, w) and wishes[w] > 0), None)
-        )
-        if wish is not None:
+        wish = port if wishes[port] > 0 else replace(port, published_port=0)
+        if wishes[wish] > 0 and (wish is port or answers(port, wish)):
             wishes[wish] -= 1
             kept.append(port)
     return tuple(kept)
@@ -63,14 +59,24 @@ def check_ports(view: View, service: Service) -> None:
     """Whether the service can have the ports that its spec names: raises Conflict when another service of
     the view wants or has one of them. To be asked when the view shows all that a request changes, so that
     a port can move between services of one request."""
-    for other in sorted(view.services(), key=lambda s: s.id):
+    wishes: dict[tuple[int, str], list[tuple[int, PortConfig]]] = {}
+    for number, wanted in enumerate(service.spec.endpoint.ports):
+        if wanted.published_port:
+            wishes.setdefault((wanted.published_port, wanted.protocol), []).append((number, wanted))
+    for other in sorted(view.services(), key=lambda s: s.id) if wishes else ():
         if other.id == service.id or other.pending_delete:
             continue
         chosen = still_wanted(other.spec.endpoint, other.endpoint) if other.endpoint is not None else ()
-        for number, wanted in enumerate(service.spec.endpoint.ports):
-            if any(clash(wanted, taken) for taken in (*other.spec.endpoint.ports, *chosen)):
-                raise Conflict(
-                    f"service {service.spec.name}: ports[{number}]: port {wanted.published_port}/"
-                    f"{wanted.protocol} is already published by service {other.spec.name}: "
-                    "publish another port, or remove it there first"
-                )
+        clashes = {
+            number: wanted
+            for taken in (*other.spec.endpoint.ports, *chosen)
+            for number, wanted in wishes.get((taken.published_port, taken.protocol), ())
+            if clash(wanted, taken)
+        }
+        if clashes:
+            number = min(clashes)
+            raise Conflict(
+                f"service {service.spec.name}: ports[{number}]: port {clashes[number].published_port}/"
+                f"{clashes[number].protocol} is already published by service {other.spec.name}: "
+                "publish another port, or remove it there first"
+            )
