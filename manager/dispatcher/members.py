@@ -26,13 +26,16 @@ from pyswarm.objects import (
     TaskState,
 )
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status.tasks import holds_resources, wanted
+from pyswarm.status import standalone
+from pyswarm.status.tasks import holds_resources, running, wanted
 from pyswarm.validation.constraints import node_matches
 from pyswarm.validation.templating import task_context
 
 
 def healthy(task: Task) -> bool:
-    """Whether the task gets connections and is in DNS."""
+    """Return whether the task gets load-balanced connections."""
+    if not standalone.depends_on_health(task):
+        return wanted(task) and holds_resources(task) and bool(task.status.started_at or running(task))
     return (
         task.status.state == TaskState.RUNNING
         and task.desired_state <= TaskState.COMPLETE

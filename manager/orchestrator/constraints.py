@@ -18,6 +18,7 @@ from manager.scheduler.volume_affinity import Homes
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Service, Task, TaskState, Volume, alive
 from pyswarm.specs import GenericResource
+from pyswarm.status import standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from pyswarm.status.tasks import (
@@ -76,6 +77,10 @@ class ConstraintEnforcer:
             elif node.status.state == NodeState.DOWN:
                 _leave_down_node(plan, key, node, tasks, now)
             elif node.empties:
+                if node.status.state == NodeState.READY:  # drained, and not shutting down
+                    exempt = [t for t in tasks if not standalone.follows_availability(t)]
+                    _shut_down(plan, misplaced(view, node, exempt, now))
+                    tasks = [t for t in tasks if standalone.follows_availability(t)]
                 staying = moved_first(plan, view, key, node, tasks, now)
                 staying |= taken_along(plan, view, node, [t for t in tasks if t.id not in staying], now)
                 _shut_down(plan, (t for t in tasks if live(t) and t.id not in staying))

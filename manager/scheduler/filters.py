@@ -18,7 +18,7 @@ from manager.state import Changed, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import Network, Node, NodeState, Reason, Service, Task, TaskState
 from pyswarm.specs import GenericResource
-from pyswarm.status import docker_socket
+from pyswarm.status import docker_socket, standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import holds_resources, wanted
@@ -62,6 +62,8 @@ class Static:
     some_devices: tuple[WantedDevices, ...] = ()
     docker_socket: bool = False
     """Mounting Docker's socket."""
+    follows_availability: bool = True
+    """Whether a drained or paused node refuses it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +129,7 @@ def _static(task: Task, view: View) -> Static:
             WantedDevices(r.driver, r.count, r.device_ids, r.capabilities) for r in container.device_requests
         ),
         bool(docker_socket.mounted(container)),
+        standalone.follows_availability(task),
     )
 
 
@@ -199,8 +202,8 @@ _NOT_ACTIVE = {"pause": Code.NODE_PAUSED, "drain": Code.NODE_DRAINED}
 
 def ready(static: Static, node: Node) -> Reason | None:
     """The node takes new tasks: it is READY, active, and has no severe finding."""
-    del static
-    if code := _NOT_READY.get(node.status.state) or _NOT_ACTIVE.get(node.spec.availability):
+    inactive = _NOT_ACTIVE.get(node.spec.availability) if static.follows_availability else None
+    if code := _NOT_READY.get(node.status.state) or inactive:
         return _refusal(code)
     severe = (each.check for each in node.description.findings if each.severe)
     return next((_refusal(Code.NODE_UNHEALTHY, check=check) for check in severe), None)

@@ -47,11 +47,15 @@ class ContainerHealth:
         status: TaskStatus,
         moving: asyncio.Event,
         show: Callable[[HealthPolicy, Health], None],
+        *,
+        forever: bool = False,
     ) -> Reason:
-        """Probe the container as long as it is well, while its processes are `moving`; returns why it is not. Each
-        look's outcome is shown."""
+        """Probe the container until it is unhealthy, and return why. With `forever`, keep probing instead.
+
+        Probes pause while `moving` is not set. `show` is called with each result.
+        """
         health = self._so_far(status)
-        while health.state != "unhealthy":
+        while forever or health.state != "unhealthy":
             await asyncio.sleep(max(0.0, lifecycle.next_probe(policy, health) - self._clock.monotonic()))
             await moving.wait()
             began = self._clock.monotonic()

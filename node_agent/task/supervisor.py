@@ -26,7 +26,7 @@ from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
 from pyswarm.objects import Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, Hook, ResourceRequirements
-from pyswarm.status import external, restarts
+from pyswarm.status import external, restarts, standalone
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
@@ -475,7 +475,7 @@ class Supervisor:
     async def _kept(self) -> Reason:
         """`_keep`, or until a container has ended whose network this one shares: it would go on without any."""
         mode = self.task.spec.container.network_mode
-        if not mode.startswith(JOINING):
+        if not mode.startswith(JOINING) or not standalone.stops_with_network_owner(self.task):
             return await self._keep()
         owner = self._preparation.lender or self._dependencies.owner(mode)
         error = await first_result(self._keep(), owner.gone.wait())
@@ -494,7 +494,10 @@ class Supervisor:
                 self._set(TaskState.RUNNING, message="started", running_since=self._clock.now())
             await asyncio.Event().wait()
         assert policy is not None
-        return await self.health.until_unhealthy(policy, self.status, self._moving, self._show_health)
+        forever = not standalone.depends_on_health(self.task)
+        return await self.health.until_unhealthy(
+            policy, self.status, self._moving, self._show_health, forever=forever
+        )
 
     def _show_health(self, policy: HealthPolicy, health: Health) -> None:
         """Report what changed: the health, or why it is not there yet."""

@@ -431,6 +431,16 @@ async def test_an_unhealthy_container_is_stopped(bench: Bench) -> None:
         assert not bench.machine.containers
 
 
+async def test_an_unhealthy_standalone_container_keeps_running_and_can_recover(bench: Bench) -> None:
+    bench.machine.probes["t1"] = [(1, "not yet")] * 4 + [(0, "ok")]
+    check = Healthcheck(test=("CMD", "x"), interval=0.01, retries=2)
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task(healthcheck=check), layer="c1")))
+        assert (await bench.reaches("t1", S.RUNNING)).health == "healthy"
+        assert "unhealthy" in [status.health for status in bench.reports["t1"]]
+        assert not bench.happened("kill t1 SIGTERM")
+
+
 async def test_an_exit_while_starting_is_an_exit(bench: Bench) -> None:
     bench.machine.probes["t1"] = [(1, "no")]
     async with bench.agent() as worker:

@@ -1,0 +1,31 @@
+"""Where the lifecycle of a standalone container differs from that of a Swarm task. Pure.
+
+A container from `docker run` or `docker compose up` is stored as a service with one task, but follows dockerd's rules.
+The managers and the agent ask here instead of testing for such a container themselves.
+"""
+
+from __future__ import annotations
+
+from pyswarm.objects import Task
+
+
+def is_standalone(task: Task) -> bool:
+    return bool(task.layer)
+
+
+def follows_availability(task: Task) -> bool:
+    """Return whether draining or pausing the task's node affects it. Availability applies only to Swarm tasks."""
+    return not is_standalone(task)
+
+
+def depends_on_health(task: Task) -> bool:
+    """Return whether the task gets traffic only while it is healthy, and is stopped when it turns unhealthy.
+
+    dockerd only reports a container's health, and keeps probing, so that the container can recover.
+    """
+    return not is_standalone(task)
+
+
+def stops_with_network_owner(task: Task) -> bool:
+    """Return whether the task is stopped when the container whose network it shares exits."""
+    return not is_standalone(task)
