@@ -1,8 +1,10 @@
-"""`pyswarm upgrade`: the whole cluster to another version, while it works."""
+"""`pyswarm upgrade`: a rolling upgrade of the cluster's nodes."""
 
 from __future__ import annotations
 
+import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -11,22 +13,26 @@ from cli.app import connected, current_app
 from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.machine import packages
-from cli.machine.upgrading import Upgrade, name_of
+from cli.machine.status_line import StatusLine
+from cli.machine.upgrading import Step, Upgrade, downgrade_warning
 from node_agent.self_update.installing import PATIENCE
 from pyswarm.client import Client
+from pyswarm.concurrency import run_concurrently
 
 
 @click.command(cls=GoCommand)
 @click.argument("what", nargs=-1, metavar="[VERSION|FILE...]")
-@click.option("--node", "only", multiple=True, shell_complete=complete("node"), help="Only this node.")
-@click.option("--check", is_flag=True, help="Only look whether every node can take it.")
-@click.option("--force", is_flag=True, help="Install it again where the version is there already.")
+@click.option(
+    "--node", "only", multiple=True, shell_complete=complete("node"), help="Upgrade only this node."
+)
+@click.option("--check", is_flag=True, help="Only check that every node can install the version.")
+@click.option("--force", is_flag=True, help="Also reinstall on nodes that already have the version.")
 @click.option(
     "--timeout",
     type=click.FloatRange(min=5),
     default=PATIENCE,
     show_default=True,
-    help="Seconds for each node to be well.",
+    help="Seconds that each node has to become healthy.",
 )
 @connected
 async def upgrade(
@@ -37,19 +43,39 @@ async def upgrade(
     force: bool,
     timeout: float,
 ) -> None:
-    """Take the cluster to another version, node by node: managers first, the leader last.
+    """Upgrade the cluster node by node: the other managers, then the workers, then the leader.
 
-    FILE is a Debian package or a wheel, which the nodes get from here; VERSION is fetched by apt or pip; without
-    either the nodes get what this machine has. Containers go on. Each node is looked at before the next one, and
-    has its former version back where the new one does not come up."""
-    with tempfile.TemporaryDirectory() as scratch:
-        chosen = packages.chosen(what, Path(scratch))
-        run = Upgrade(client, chosen, current_app().clock, click.echo, timeout)
-        steps = await run.plan(only, again=force)
-        if not steps:
-            click.echo(f"Every node has {chosen.version}.")
-            return
-        names = ", ".join(name_of(step.node) for step in steps)
-        click.echo(f"{chosen.version} for {names}" + (": all of them can take it." if check else ""))
-        for step in () if check else steps:
-            await run.take(step)
+    FILE is a Debian package or a wheel, and is sent to the nodes from here, with any Python packages that they lack.
+    VERSION is downloaded with apt or pip. Without either, the nodes get the version of this machine.
+
+    Containers keep running. Each node is checked before the next one starts, and is rolled back if the new version
+    does not become healthy."""
+    clock = current_app().clock
+    status = StatusLine(sys.stderr, clock)
+    with tempfile.TemporaryDirectory() as name:
+        chosen = packages.chosen(what, Path(name))
+        run = Upgrade(client, chosen, clock, timeout=timeout, scratch=Path(name), show=status.show)
+        async with run_concurrently(status.tick()):
+            try:
+                steps = await run.plan(only, again=force)
+                status.clear()
+                _announce(steps, chosen.version, check=check)
+                for step in () if check else steps:
+                    result = await run.take(step)
+                    status.clear()
+                    click.echo(result)
+            finally:
+                status.clear()
+                await run.clean_up()
+
+
+def _announce(steps: Sequence[Step], version: str, *, check: bool) -> None:
+    if warning := downgrade_warning((step.node for step in steps), version):
+        click.echo(warning, err=True)
+    names = ", ".join(step.name for step in steps)
+    if not steps:
+        click.echo(f"Every node has {version}.")
+    elif check:
+        click.echo(f"{version} can be installed on {names}.")
+    else:
+        click.echo(f"Installing {version} on {names}, in this order.")

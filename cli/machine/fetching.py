@@ -1,11 +1,11 @@
-"""Another version of pyswarm, from where this machine has its own: apt's repositories, or what pip was told."""
+"""Downloads another version of pyswarm from where this machine got its own (apt or pip), and missing dependencies."""
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,55 +13,46 @@ from node_agent.self_update import packing
 from pyswarm.errors import Invalid, NotFound
 
 _PIP = (sys.executable, "-m", "pip", "--disable-pip-version-check", "-q")
+_PYTHONS = ("3.11", "3.12", "3.13")
+_WHEEL_ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
+_GLIBC_MINORS = range(36, 16, -1)
+"""Of manylinux tags: from Debian 12's, the oldest supported distribution, down to that of manylinux2014."""
 
 
 def fetch(version: str, scratch: Path) -> Sequence[Path]:
-    """Its packages, in `scratch`. Raises NotFound with what the package manager said."""
+    """Download a version's packages into `scratch`. Raises NotFound with the package manager's error."""
     here, origin = packing.installed(), packing.origin()
     if here.kind == "deb":
         return _debian(version, scratch)
     if here.kind == "checkout" or "dir_info" in origin:
         raise Invalid(
-            f"pyswarm comes from a checkout here, not from an index: get {version} there with git, then `make deb`, "
-            "and name the package"
+            f"pyswarm was installed from a checkout here, so {version} cannot be downloaded: check it out with git, "
+            "run `make deb`, and pass the package"
         )
-    return _wheels(version, origin, scratch)
+    return _wheel(version, origin, scratch)
 
 
 def _debian(version: str, scratch: Path) -> Sequence[Path]:
     wanted = f"pyswarm={version}" if "+" in version else f"pyswarm={version}+*"
     download = ("apt-get", "download", "-q", wanted)
-    if _run(*download, cwd=scratch):  # the lists may be older than the version
+    if _run(*download, cwd=scratch):  # apt's lists may be older than the version
         _run("apt-get", "update", "-q", cwd=scratch)
-        if trouble := _run(*download, cwd=scratch):
-            raise _missing("apt", version, trouble)
+        if error := _run(*download, cwd=scratch):
+            raise _missing("apt", version, error)
     return [*scratch.glob("*.deb")]
 
 
-def _wheels(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[Path]:
-    """The wheel, and those of packages that it needs and this machine lacks."""
-    trouble = ""
-    for words in wanted(version, origin):
-        trouble = _run(*_PIP, "wheel", "--no-deps", "-w", ".", *words, cwd=scratch)
-        if not trouble:
-            break
-    else:
-        raise _missing("pip", version, trouble)
-    (wheel,) = scratch.glob("*.whl")
-    report = scratch / "report.json"
-    trouble = _run(*_PIP, "install", "--dry-run", "--report", report.name, f"./{wheel.name}", cwd=scratch)
-    found = [] if trouble else [each["metadata"] for each in json.loads(report.read_text())["install"]]
-    needed = [f"{each['name']}=={each['version']}" for each in found if each["name"] != "pyswarm"]
-    if needed and not trouble:
-        trouble = _run(*_PIP, "wheel", "--no-deps", "-w", ".", *needed, cwd=scratch)
-    if trouble:
-        raise _missing("pip", f"{version} with what it needs", trouble)
-    return [wheel, *(file for file in scratch.glob("*.whl") if file != wheel)]
+def _wheel(version: str, origin: Mapping[str, Any], scratch: Path) -> Sequence[Path]:
+    error = ""
+    for arguments in wanted(version, origin):
+        if not (error := _run(*_PIP, "wheel", "--no-deps", "-w", ".", *arguments, cwd=scratch)):
+            return [*scratch.glob("*.whl")]
+    raise _missing("pip", version, error)
 
 
 def wanted(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
-    """What pip is to be asked for, one after the other until it has it. An index may have a stranger's package of this
-    name: it is asked where the present version came from it alone. Pure."""
+    """Return the pip arguments to try, in order. An index may have an unrelated package of this name, so it is used
+    only if the current version came from it. Pure."""
     url = str(origin.get("url", ""))
     if not url:
         return [[f"pyswarm=={version}"]]
@@ -70,17 +61,34 @@ def wanted(version: str, origin: Mapping[str, Any]) -> Sequence[Sequence[str]]:
     return [["--no-index", "--find-links", url.rpartition("/")[0] + "/", f"pyswarm=={version}"]]
 
 
+def dependency(requirement: str, architecture: str, scratch: Path) -> Iterator[Path]:
+    """Yield wheels of a requirement for a node's architecture, one per supported Python, this machine's first. Each is
+    downloaded only when it is asked for. Source packages are left out, because they would be built for this machine."""
+    machine = _WHEEL_ARCHITECTURES.get(architecture, architecture)
+    tags = [*(f"manylinux_2_{minor}" for minor in _GLIBC_MINORS), "manylinux2014"]
+    download = [
+        "download",
+        "--no-deps",
+        "--only-binary=:all:",
+        *(f"--platform={tag}_{machine}" for tag in tags),
+    ]
+    for python in dict.fromkeys((f"3.{sys.version_info.minor}", *_PYTHONS)):
+        directory = Path(tempfile.mkdtemp(dir=scratch))
+        _run(*_PIP, *download, f"--python-version={python}", requirement, cwd=directory)
+        yield from directory.glob("*.whl")
+
+
 def _run(*command: str, cwd: Path) -> str:
-    """What it says last of its failure."""
+    """Run a command. Return its last error line, or "" if it succeeded."""
     done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=cwd)
     if not done.returncode:
         return ""
     lines = done.stderr.strip().splitlines()
     errors = [line for line in lines if line.startswith(("E: ", "ERROR: "))]
-    return [f"{command[0]} has failed", *lines, *errors][-1]
+    return [f"{command[0]} failed", *lines, *errors][-1]
 
 
-def _missing(program: str, version: str, said: str) -> NotFound:
+def _missing(program: str, version: str, error: str) -> NotFound:
     return NotFound(
-        f"{program} does not get pyswarm {version} ({said}): name a package's file, such as one of `make deb`"
+        f"{program} cannot download pyswarm {version} ({error}): pass a package file, for example from `make deb`"
     )

@@ -1,10 +1,17 @@
-"""Upgrades of nodes whose version knows nothing of them: by a container that leaves itself (`program.entering`)."""
+"""Upgrades nodes of 0.1.0, which have no upgrade command: a privileged container starts the installer on the host.
+
+The container's side is `node_agent.self_update.entering`. Its image is assembled here and loaded on the node, because
+0.1.0 cannot build images on Debian 12's Python.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import shutil
+import hashlib
+import io
+import json
+import tarfile
 import tempfile
 from collections.abc import Iterable
 from pathlib import Path
@@ -13,8 +20,8 @@ from typing import TYPE_CHECKING, cast
 from cli.builds import context_archive
 from node_agent.self_update import standalone
 from pyswarm.api import LogsRequest
-from pyswarm.api.node_commands import BuildImage, RemoveImages
-from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.api.node_commands import LoadImages, RemoveImages
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Node, Service, Task, TaskState
 from pyswarm.remote.node_client import ask
 from pyswarm.specs import (
@@ -31,49 +38,77 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 _IMAGE = "pyswarm-upgrade"
-_DOCKERFILE = "FROM scratch\nCOPY . /\n"
 _LINKS = ("bin", "sbin", "lib", "lib64")
-"""Directories of a machine that are in its /usr today."""
-_WITHIN = 90.0
-"""Seconds for one container."""
+"""Top-level directories that are links into /usr. The container mounts the host's /usr."""
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+_POLL_PERIOD = 0.2
+_RELEASE_POLLS = 150
+"""How often removing the image is tried while the node still holds it for a finished task."""
 
 
 async def prepare(client: Client, node: Node, files: Iterable[Path], patience: float) -> None:
-    """Take the packages to the node. Raises Invalid when they could not be installed there."""
-    with tempfile.TemporaryDirectory() as name:
-        context = Path(name)
-        await asyncio.to_thread(_fill, context, files)
-        with context_archive.pack(context, "Dockerfile") as packed:
-            await ask(
-                client,
-                BuildImage(context="-", dockerfile="Dockerfile", tags=(_IMAGE,)),
-                node=node.id,
-                data=context_archive.pieces(packed),
-            )
+    """Send the packages to the node. Raises Invalid if they cannot be installed there."""
+    await clean(client, node)
+    with tempfile.TemporaryDirectory() as scratch:
+        architecture = node.description.platform.architecture
+        image = await asyncio.to_thread(_image_archive, Path(scratch), files, architecture)
+        with image.open("rb") as archive:
+            await ask(client, LoadImages(), node=node.id, data=context_archive.pieces(archive))
     await _run(client, node, "check", patience)
 
 
 async def begin(client: Client, node: Node, patience: float) -> None:
-    """Begin the upgrade, once prepared."""
+    """Start the upgrade of a node that was prepared."""
     await _run(client, node, "begin", patience)
 
 
 async def clean(client: Client, node: Node) -> None:
-    """Nothing is left of the container there."""
+    """Remove the container's image from the node, if it is there and the node answers."""
     with contextlib.suppress(PyswarmError):
-        await ask(client, RemoveImages(references=(_IMAGE,), force=True), node=node.id)
+        for _ in range(_RELEASE_POLLS):
+            with contextlib.suppress(Conflict):
+                await ask(client, RemoveImages(references=(_IMAGE,)), node=node.id)
+                return
+            await asyncio.sleep(_POLL_PERIOD)
 
 
-def _fill(context: Path, files: Iterable[Path]) -> None:
-    (context / "Dockerfile").write_text(_DOCKERFILE)
-    (context / "usr").mkdir()
-    for name in _LINKS:
-        (context / name).symlink_to(f"usr/{name}")
-    (context / "packages").mkdir()
-    for file in files:
-        shutil.copy(file, context / "packages" / file.name)
-    standalone.bundle(context / "program.pyz")
-    standalone.bundle(context / "enter.pyz", "entering")
+def _image_archive(scratch: Path, files: Iterable[Path], architecture: str) -> Path:
+    """Write an image of one layer in the format of `docker save`, and return the file."""
+    layer, image = scratch / "layer.tar", scratch / "image.tar"
+    _write_layer(layer, files)
+    with layer.open("rb") as data:
+        digest = hashlib.file_digest(data, "sha256").hexdigest()
+    config = {
+        "architecture": _ARCHITECTURES.get(architecture, architecture),
+        "os": "linux",
+        "config": {},
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
+    }
+    manifest = [{"Config": "config.json", "RepoTags": [f"{_IMAGE}:latest"], "Layers": [layer.name]}]
+    with tarfile.open(image, "w") as archive:
+        archive.add(layer, layer.name)
+        for name, document in (("config.json", config), ("manifest.json", manifest)):
+            member, text = tarfile.TarInfo(name), json.dumps(document).encode()
+            member.size = len(text)
+            archive.addfile(member, io.BytesIO(text))
+    return image
+
+
+def _write_layer(target: Path, files: Iterable[Path]) -> None:
+    with tarfile.open(target, "w", dereference=True) as layer:
+        for name in ("usr", "packages"):
+            directory = tarfile.TarInfo(name)
+            directory.type, directory.mode = tarfile.DIRTYPE, 0o755
+            layer.addfile(directory)
+        for name in _LINKS:
+            link = tarfile.TarInfo(name)
+            link.type, link.linkname = tarfile.SYMTYPE, f"usr/{name}"
+            layer.addfile(link)
+        for file in files:
+            layer.add(file, f"packages/{file.name}")
+        for name, module in (("program.pyz", "installing"), ("enter.pyz", "entering")):
+            standalone.bundle(target.with_name(name), module)
+            layer.add(target.with_name(name), name)
 
 
 def _spec(node: Node, verb: str, patience: float) -> ServiceSpec:
@@ -97,30 +132,30 @@ def _spec(node: Node, verb: str, patience: float) -> ServiceSpec:
 
 
 async def _run(client: Client, node: Node, verb: str, patience: float) -> None:
-    """A container on the node, to its end. Raises Invalid with its words when it fails."""
+    """Run the container on the node until it exits. Raises Invalid with its output if it fails."""
     service = cast("Service", await client.create(_spec(node, verb, patience), resolve_image="never"))
     try:
-        async with asyncio.timeout(_WITHIN):
-            task = await _ended(client, service)
+        async with asyncio.timeout(2 * patience):
+            task = await _finished_task(client, service)
         if task.status.state != TaskState.COMPLETE:
             request = LogsRequest(tasks=(task.id,), stdout=True, stderr=True)
-            said = (
-                b"".join([line.data async for line in client.logs(request)]).decode(errors="replace").strip()
+            output = b"".join([line.data async for line in client.logs(request)])
+            raise Invalid(
+                output.decode(errors="replace").strip() or task.status.err or "the upgrade container failed"
             )
-            raise Invalid(said or task.status.err or "its container failed")
     except TimeoutError:
         raise Unavailable(
-            f"the container that begins the upgrade does not end: see {service.spec.name}"
+            f"the upgrade container did not finish within {2 * patience:.0f} s: check that the node is not drained or "
+            "paused, or raise --timeout"
         ) from None
     finally:
         with contextlib.suppress(NotFound):
             await client.remove("service", service.id)
 
 
-async def _ended(client: Client, service: Service) -> Task:
-    """The service's task, once it has ended."""
+async def _finished_task(client: Client, service: Service) -> Task:
     while True:
         for task in await client.tasks([("service", service.id)]):
             if task.status.state > TaskState.RUNNING:
                 return task
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(_POLL_PERIOD)

@@ -1,17 +1,19 @@
-"""Taking a cluster to another version, node by node; each is looked at before the next one's turn."""
+"""Upgrades a cluster node by node, and checks each node before it continues with the next."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import dataclasses
+import enum
 import hashlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
+import re
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cli.machine import legacy_upgrade as older
+from cli.machine import fetching, legacy_upgrade, wheels
 from cli.machine.packages import Packages
 from node_agent.self_update import packing
 from pyswarm.api.node_commands import ConfirmUpgrade, DescribeProgram, TakePackage
@@ -20,31 +22,43 @@ from pyswarm.clock import Clock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid, PyswarmError
 from pyswarm.objects import Node, NodeState, TaskState
-from pyswarm.remote.node_client import CHUNK, Say, ask
+from pyswarm.remote.node_client import CHUNK, ask
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
-BACK_WITHIN = 120.0
-"""Seconds that a node has to settle on either version."""
-_BACK = "has {} again"
-_NOW = {"taken back": _BACK, "failed": "may need help"}
-"""What has become of a node whose upgrade has ended so."""
+SETTLE_TIMEOUT = 120.0
+"""Seconds that a node has to finish its upgrade or its rollback once the outcome is decided."""
 SENT_AT_ONCE = 4
-"""Nodes that get their packages at the same time: all of it passes through a manager."""
-PAUSE = 0.2
+"""Nodes that get their packages at the same time. All data passes through one manager."""
+POLL_PERIOD = 0.2
 
 
 class NotUpgraded(PyswarmError):
-    """An upgrade has stopped; the text says at which node, and what the cluster has now."""
+    """The upgrade has stopped. The message names the node and the version that it runs now."""
+
+
+class Stage(enum.Enum):
+    """What a node is doing during its upgrade: the text to show, and how many times `--timeout` it may take. The first
+    two get more time, because the node itself rolls back when it stops making progress."""
+
+    INSTALLING = "installing the package", 10
+    RESTARTING = "waiting for the new version to start", 2
+    CHECKING = "checking the node and its containers", 1
+
+    def __init__(self, text: str, timeouts: int) -> None:
+        self.text = text
+        self.timeouts = timeouts
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
+    """One node to upgrade, with the packages that it has received."""
+
     node: Node
     files: Sequence[Path]
-    older: bool = False
-    """Whether its version knows nothing of upgrades."""
+    legacy: bool = False
+    """Whether it runs 0.1.0, which has no upgrade command."""
 
     @property
     def name(self) -> str:
@@ -56,7 +70,7 @@ def name_of(node: Node) -> str:
 
 
 def in_order(nodes: Iterable[Node]) -> Sequence[Node]:
-    """Managers first, the leader last of all. Pure."""
+    """Sort nodes for an upgrade: the managers that do not lead, then the workers, then the leader. Pure."""
 
     def rank(node: Node) -> tuple[int, str]:
         status = node.manager_status
@@ -65,193 +79,263 @@ def in_order(nodes: Iterable[Node]) -> Sequence[Node]:
     return sorted(nodes, key=rank)
 
 
-def unwell(node: Node, nodes: Sequence[Node]) -> str:
-    """What speaks against going on with the next node; "" when nothing does. Pure."""
+def health_problem(node: Node, nodes: Sequence[Node]) -> str:
+    """Return why the upgrade must not continue past this node, or "". Pure."""
     if node.status.state != NodeState.READY:
-        return f"it is {node.status.state.name.lower()}"
+        return f"the node is {node.status.state.name.lower()}"
     lost = [
         name_of(each)
         for each in nodes
         if each.manager_status is not None and each.manager_status.reachability != "reachable"
     ]
-    return f"of the managers {', '.join(lost)} cannot be reached" if lost else ""
+    return f"these managers are unreachable: {', '.join(lost)}" if lost else ""
+
+
+def downgrade_warning(nodes: Iterable[Node], version: str) -> str:
+    """Return a warning if any of the nodes runs a newer release than `version`, or "". Pure."""
+    newer = [node for node in nodes if _release(node.description.engine_version) > _release(version)]
+    if not newer:
+        return ""
+    names = ", ".join(f"{name_of(node)} ({node.description.engine_version})" for node in newer)
+    return (
+        f"Warning: {version} is a downgrade for {names}. An older version ignores newer settings, and its managers "
+        "refuse to lead if the stored state has a newer schema. Run `pyswarm backup` first."
+    )
+
+
+def _release(version: str) -> tuple[int, ...]:
+    """Return the leading numbers of a version: (0, 3, 0) for `0.3.0rc1`."""
+    found = re.match(r"\d+(\.\d+)*", version)
+    return tuple(map(int, found[0].split("."))) if found else ()
 
 
 class Upgrade:
-    """One run of `pyswarm upgrade`, over one connection: whatever restarts, it comes back."""
+    """One run of `pyswarm upgrade`. Its client reconnects when a manager restarts."""
 
-    def __init__(self, client: Client, packages: Packages, clock: Clock, say: Say, patience: float) -> None:
-        """`patience`: seconds in which a node has to be well after its upgrade."""
-        self._patience = patience
+    def __init__(
+        self,
+        client: Client,
+        packages: Packages,
+        clock: Clock,
+        *,
+        timeout: float,
+        scratch: Path,
+        show: Callable[[str], None],
+    ) -> None:
+        """`timeout` is the seconds that a node has to become healthy, `scratch` a directory for downloads, and `show`
+        is called with the current step."""
         self._client = client
         self._packages = packages
         self._clock = clock
-        self._say = say
+        self._timeout = timeout
+        self._scratch = scratch
+        self._show = show
         self._turns = asyncio.Semaphore(SENT_AT_ONCE)
+        self._legacy_nodes: list[Node] = []
+
+    # ------------------------------------------------------------------------------ before any change
 
     async def plan(self, only: Sequence[str], *, again: bool) -> Sequence[Step]:
-        """The nodes to upgrade, in order, each with its packages: all of them are there, and can be installed. Raises
-        Invalid with everything that is in the way; until then nothing has changed."""
+        """Send the packages to the nodes that need them, and return those nodes in order. Nothing is installed yet.
+        Raises Invalid with the reasons of all nodes that cannot install them."""
         nodes = await self._client.nodes()
         chosen = [await self._client.get(Node, name) for name in only] or nodes
-        old = [
+        outdated = [
             node
             for node in in_order(chosen)
             if again or node.description.engine_version != self._packages.version
         ]
         for node in nodes:
-            if old and (trouble := unwell(node, nodes)) and (not only or node in old):
+            if outdated and (problem := health_problem(node, nodes)) and (not only or node in outdated):
                 raise Conflict(
-                    f"{name_of(node)} is not well: {trouble}: see `pyswarm doctor --all`, then try again"
+                    f"cannot upgrade {name_of(node)}: {problem}. Run `pyswarm doctor --all`, then try again"
                 )
-        steps: list[Step] = []
-        refused: list[str] = []
-        async with run_concurrently(*map(self._prepared, old)) as preparing:
-            for found in asyncio.as_completed(preparing):
-                step = await found
-                if isinstance(step, Step):
-                    steps.append(step)
-                else:
-                    refused.append(step)
-        if refused:
-            raise Invalid("nothing was changed, since not every node can take it:\n  " + "\n  ".join(refused))
-        return sorted(steps, key=lambda step: old.index(step.node))
+        async with run_concurrently(*map(self._step_or_refusal, outdated)) as preparing:
+            results = [await each for each in preparing]
+        if refused := [each for each in results if isinstance(each, str)]:
+            reasons = "\n  ".join(each.replace("\n", "\n    ") for each in refused)
+            raise Invalid(f"nothing was changed, because these nodes cannot install it:\n  {reasons}")
+        return [each for each in results if isinstance(each, Step)]
 
-    async def _prepared(self, node: Node) -> Step | str:
+    async def clean_up(self) -> None:
+        """Remove the helper image from the nodes that got one."""
+        for node in self._legacy_nodes:
+            await legacy_upgrade.clean(self._client, node)
+
+    async def _step_or_refusal(self, node: Node) -> Step | str:
         try:
             async with self._turns:
+                self._show(f"{name_of(node)}: sending and checking the packages")
                 return await self._step(node)
-        except PyswarmError as error:
-            return f"{name_of(node)}: {error}"
+        except (PyswarmError, packing.Unpackable) as error:
+            return f"{name_of(node)}: {error}{wheels.advice(str(error))}"
 
     async def _step(self, node: Node) -> Step:
-        """Send a node its packages, and have it look whether it could install them."""
-        every = self._packages.files
+        """Send a node the packages that fit it, with any wheels that it lacks, and check that it can install them."""
+        files = self._packages.files
+        here = await self._installed(node)
+        if here is None:
+            self._legacy_nodes.append(node)
+        else:
+            files = [Path(file) for file in packing.fitting([str(file) for file in files], here)]
+        debs = [file for file in files if file.suffix != ".whl"]
+        architecture = node.description.platform.architecture
+        choice = wheels.WheelChoice(
+            [file for file in files if file.suffix == ".whl"],
+            lambda requirement: fetching.dependency(requirement, architecture, self._scratch),
+        )
+        sent: set[Path] = set()
+        while True:
+            step = Step(node, [*debs, *choice.files], legacy=here is None)
+            try:
+                await self._send_and_check(step, sent)
+            except Invalid as error:
+                if not await asyncio.to_thread(choice.revise, str(error)):
+                    raise
+            else:
+                return step
+
+    async def _installed(self, node: Node) -> packing.Installed | None:
+        """Return how pyswarm is installed on a node; None for 0.1.0, which does not know the question."""
         try:
             program = await ask(self._client, DescribeProgram(), node=node.id)
         except Invalid:
-            await older.prepare(self._client, node, every, self._patience)
-            return Step(node, every, older=True)
-        here = packing.Installed(*(program[field.name] for field in dataclasses.fields(packing.Installed)))
-        try:
-            fitting = packing.fitting([str(file) for file in every], here)
-        except packing.Unpackable as error:
-            raise Invalid(str(error)) from None
-        files = [Path(file) for file in fitting]
-        for file in files:
-            digest = await asyncio.to_thread(_digest, file)
-            await ask(
-                self._client,
-                TakePackage(name=file.name, digest=digest),
-                node=node.id,
-                data=_pieces(file),
-            )
-        await ask(
-            self._client,
-            Install(packages=tuple(file.name for file in files), dry=True),
-            node=node.id,
-        )
-        return Step(node, files)
+            return None
+        return packing.Installed(*(program[field.name] for field in dataclasses.fields(packing.Installed)))
 
-    async def take(self, step: Step) -> None:
-        """Upgrade one node, and see that it is well. Raises NotUpgraded when it went back to what it had."""
+    async def _send_and_check(self, step: Step, sent: set[Path]) -> None:
+        if step.legacy:
+            await legacy_upgrade.prepare(self._client, step.node, step.files, self._timeout)
+            return
+        for file in step.files:
+            if file not in sent:
+                take = TakePackage(name=file.name, digest=await asyncio.to_thread(_digest, file))
+                await ask(self._client, take, node=step.node.id, data=_pieces(file))
+                sent.add(file)
+        names = tuple(file.name for file in step.files)
+        await ask(self._client, Install(packages=names, dry=True), node=step.node.id)
+
+    # ------------------------------------------------------------------------------ one node
+
+    async def take(self, step: Step) -> str:
+        """Upgrade one node, wait until it is healthy, and return a line that says so. Raises NotUpgraded otherwise."""
         began = self._clock.monotonic()
-        working = await self._working(step.node)
-        if step.older:
-            await older.begin(self._client, step.node, self._patience)
+        running = await self._running(step.node)
+        self._show(f"{step.name}: {Stage.INSTALLING.text}")
+        if step.legacy:
+            await legacy_upgrade.begin(self._client, step.node, self._timeout)
         else:
             names = tuple(file.name for file in step.files)
-            await ask(
-                self._client,
-                Install(packages=names, patience=self._patience),
-                node=step.node.id,
-            )
-        trouble = await self._until(lambda: self._trouble(step, working), self._patience)
-        if trouble:
-            await self._take_back(step, trouble)
+            await ask(self._client, Install(packages=names, patience=self._timeout), node=step.node.id)
+        if problem := await self._wait_healthy(step, running):
+            raise NotUpgraded(await self._roll_back(step, problem) + await self._restarted(step, running))
         await ask(self._client, ConfirmUpgrade(good=True), node=step.node.id)
-        await self._until(lambda: self._unsettled(step), BACK_WITHIN)
-        if step.older:
-            await older.clean(self._client, step.node)
-        self._say(
-            f"{step.name}: {self._packages.version}, and well after {self._clock.monotonic() - began:.0f} s"
-        )
+        await self._wait_settled(step, SETTLE_TIMEOUT)
+        took = self._clock.monotonic() - began
+        done = f"{step.name}: upgraded to {self._packages.version} in {took:.0f} s"
+        return done + await self._restarted(step, running)
 
-    async def _take_back(self, step: Step, trouble: str) -> None:
-        """Have the node go back to what it had. It does so by itself, too, where its agent does not answer."""
-        with contextlib.suppress(PyswarmError):
-            await ask(self._client, ConfirmUpgrade(good=False, text=trouble), node=step.node.id)
-        lost = await self._until(lambda: self._unsettled(step), self._patience + BACK_WITHIN)
-        if lost:
-            raise self._not_upgraded(step, f"does not answer ({lost})", trouble)
-        phase, text = await self._phase(step)
-        raise self._not_upgraded(step, _NOW.get(phase, _BACK), text or trouble)
-
-    def _not_upgraded(self, step: Step, now: str, trouble: str) -> NotUpgraded:
-        former = step.node.description.engine_version
-        return NotUpgraded(
-            f"{step.name} was not well with {self._packages.version}, and {now.replace('{}', former)}\n{trouble}"
-        )
-
-    # ------------------------------------------------------------------------------ how a node is
-
-    async def _until(self, trouble: Callable[[], Awaitable[str]], seconds: float) -> str:
-        """Wait until there is no trouble; returns what is left of it."""
-        end = self._clock.monotonic() + seconds
+    async def _wait_healthy(self, step: Step, running: Mapping[str, str]) -> str:
+        """Return "" once the node is healthy, or its problem when it has rolled back or a stage takes too long."""
+        spent = dict.fromkeys(Stage, 0.0)
         while True:
+            asked = self._clock.monotonic()
             try:
-                found = await trouble()
-            except NotUpgraded:
-                raise
-            except PyswarmError as error:  # a manager or an agent that restarts
-                found = str(error)
-            if not found or self._clock.monotonic() > end:
-                return found
-            await asyncio.sleep(PAUSE)
+                stage, problem = await self._check(step, running)
+            except PyswarmError as error:  # its agent or a manager is restarting
+                stage, problem = Stage.RESTARTING, str(error)
+            if stage is None or spent[stage] > stage.timeouts * self._timeout:
+                return problem
+            self._show(f"{step.name}: {stage.text}")
+            await asyncio.sleep(POLL_PERIOD)
+            spent[stage] += self._clock.monotonic() - asked
 
-    async def _working(self, node: Node) -> Collection[str]:
-        """Ids of the tasks that run on it."""
-        tasks = await self._client.tasks([("node", node.id)])
-        return {
-            task.id
-            for task in tasks
-            if task.status.state == TaskState.RUNNING and task.desired_state == TaskState.RUNNING
-        }
-
-    async def _trouble(self, step: Step, working: Collection[str]) -> str:
-        """What is missing until the node is well: the new version runs there, the managers are content with it, and its
-        containers are those of before. Raises NotUpgraded when the node has given up."""
+    async def _check(self, step: Step, running: Mapping[str, str]) -> tuple[Stage | None, str]:
+        """Return the node's stage (None when there is nothing left to wait for) and its problem. It is healthy when it
+        runs the new version, it is ready, all managers are reachable, and its containers still run."""
         phase, text = await self._phase(step)
-        if phase in _NOW:
-            raise self._not_upgraded(step, _NOW[phase], text)
+        if phase in ("taken back", "failed"):
+            return None, text or "the installer gave up"
         if phase != "trying":
-            return "the new version does not start"
+            return (
+                Stage.INSTALLING if phase == "installing" else Stage.RESTARTING,
+                "the new version does not start",
+            )
         nodes = await self._client.nodes()
         node = next(each for each in nodes if each.id == step.node.id)
         if node.description.engine_version != self._packages.version:
-            return f"it still says that it has {node.description.engine_version}"
-        if found := unwell(node, nodes):
-            return found
-        tasks = await self._client.tasks([("node", node.id)])
-        ended = [
+            return Stage.CHECKING, f"the node still reports version {node.description.engine_version}"
+        if problem := health_problem(node, nodes):
+            return Stage.CHECKING, problem
+        stopped = [
             task.id
-            for task in tasks
-            if task.id in working
+            for task in await self._client.tasks([("node", node.id)])
+            if task.id in running
             and task.desired_state == TaskState.RUNNING
             and task.status.state != TaskState.RUNNING
         ]
-        return f"{len(ended)} of its containers do not run any more" if ended else ""
+        return (Stage.CHECKING, f"{len(stopped)} of its containers have stopped") if stopped else (None, "")
 
-    async def _unsettled(self, step: Step) -> str:
-        phase, text = await self._phase(step)
-        return text or phase if phase in ("installing", "trying") else ""
+    async def _roll_back(self, step: Step, problem: str) -> str:
+        """Make the node roll back, and return the message for the user. A node whose agent does not answer rolls back
+        by itself."""
+        self._show(f"{step.name}: rolling back")
+        with contextlib.suppress(PyswarmError):
+            await ask(self._client, ConfirmUpgrade(good=False, text=problem), node=step.node.id)
+        phase, text = await self._wait_settled(step, self._timeout + SETTLE_TIMEOUT)
+        if not phase:
+            outcome, text = f"does not answer ({text})", ""
+        elif phase == "failed":
+            outcome = "could not be rolled back: run `pyswarm doctor` on it"
+        else:
+            outcome = f"was rolled back to {step.node.description.engine_version}"
+        return f"{step.name} did not become healthy with {self._packages.version}, and {outcome}\n{text or problem}"
+
+    async def _wait_settled(self, step: Step, seconds: float) -> tuple[str, str]:
+        """Wait until the node's installer has finished, and return its last phase and text. After `seconds`, the
+        phase is "" and the text says what is still going on."""
+        end = self._clock.monotonic() + seconds
+        while True:
+            try:
+                phase, text = await self._phase(step)
+            except PyswarmError as error:
+                text = str(error)
+            else:
+                if phase not in ("installing", "trying"):
+                    return phase, text
+                text = "its installer is still running"
+            if self._clock.monotonic() > end:
+                return "", text
+            await asyncio.sleep(POLL_PERIOD)
 
     async def _phase(self, step: Step) -> tuple[str, str]:
+        """Return the phase of the node's installer (`node_agent.self_update.installing.Phase`), and its text."""
         try:
             program = await ask(self._client, DescribeProgram(), node=step.node.id)
-        except Invalid:  # the former version still answers, which knows nothing of upgrades
+        except Invalid:  # 0.1.0 answers
             return "none", ""
         return program["upgrade"]["phase"], program["upgrade"]["text"]
+
+    async def _running(self, node: Node) -> Mapping[str, str]:
+        """Return the tasks that run on a node and should: task id -> name of its service or container."""
+        return {
+            task.id: task.service_name or task.name
+            for task in await self._client.tasks([("node", node.id)])
+            if task.status.state == TaskState.RUNNING and task.desired_state == TaskState.RUNNING
+        }
+
+    async def _restarted(self, step: Step, before: Mapping[str, str]) -> str:
+        """Return a line that names the services that lost a task on the node during its upgrade, or ""."""
+        try:
+            now = await self._running(step.node)
+        except PyswarmError:
+            return ""
+        names = sorted({name for task_id, name in before.items() if task_id not in now})
+        return (
+            f"\n{step.name}: tasks of these services were stopped or replaced: {', '.join(names)}"
+            if names
+            else ""
+        )
 
 
 def _digest(file: Path) -> str:

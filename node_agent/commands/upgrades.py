@@ -36,7 +36,15 @@ class Upgrades:
         """`node.program`."""
         if self._worker is not None:
             self._worker.poll()
-        return {**asdict(packing.installed()), "upgrade": asdict(installing.read(self._directory))}
+        return {**asdict(packing.installed()), "upgrade": asdict(self._progress())}
+
+    def _progress(self) -> installing.Progress:
+        """Return the installer's progress. One that was killed, for example by a reboot, counts as failed."""
+        progress = installing.read(self._directory)
+        unfinished = progress.phase in ("installing", "trying")
+        if unfinished and not self._works() and installing.read(self._directory) == progress:
+            return installing.Progress("failed", "the installer was interrupted")
+        return installing.read(self._directory) if unfinished else progress
 
     async def take(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
         """`node.take`: keep a package, if it is what was sent."""

@@ -95,6 +95,8 @@ def _there(agent: Agent, command: Iterable[str]) -> Sequence[str]:
 
 def _lay_down(agent: Agent, directory: Path) -> None:
     incoming = directory / "incoming"
+    for name in ("good", "bad", "progress.json"):  # of an upgrade that was rolled back
+        (directory / name).unlink(missing_ok=True)
     incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
     names = sorted(path.name for path in Path("/packages").iterdir())
     for name in names:

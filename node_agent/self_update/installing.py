@@ -8,7 +8,6 @@ makes the file `good`; whoever does not, the file `bad`.
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import signal
@@ -21,6 +20,8 @@ from pathlib import Path
 from typing import Literal
 
 from node_agent.self_update import packing
+from pyswarm.host import startup
+from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
 
 PATIENCE = 180.0
@@ -158,30 +159,33 @@ def _restart(python: str, job: Job) -> None:
 
 
 def _wait_until_good(job: Job, directory: Path) -> None:
-    """Raises Failure when the agent does not come up, does not stay up, or nobody calls it good."""
-    began = time.monotonic()
-    last = began
-    """When the agent was last seen with its managers."""
+    """Wait until the upgrade is confirmed. Raises Failure if it is rejected, a daemon keeps crashing, the agent does
+    not connect to a manager, or no confirmation comes. Time in which the daemons are busy does not count."""
+    state, run = Path(job.state), Path(job.run)
+    systemd = json.loads((state / "node.json").read_text()).get("service_manager") == "systemd"
+    watch = startup.StartupWatch(state, run, 2 * job.patience, systemd=systemd)
+    disconnected: IdleDeadline | None = None
     while not (directory / "good").exists():
-        now = time.monotonic()
         if (directory / "bad").exists():
             raise Failure((directory / "bad").read_text())
-        if Path(job.run, "session").exists() and holder(Path(job.run, "agent.lock")):
-            last = now
-        if now - last > job.patience:
-            raise Failure(f"the new version does not come up\n{_last_words(job)}")
-        if now - began > 2 * job.patience:
-            raise Failure(f"nobody has called the new version good within {2 * job.patience:.0f} s")
-        time.sleep(0.1)
-
-
-def _last_words(job: Job) -> str:
-    lines: list[str] = []
-    for name in ("manager", "agent"):
-        with contextlib.suppress(OSError):
-            text = Path(job.state, "log", f"{name}.log").read_text(errors="replace")
-            lines += [f"{name}: {line}" for line in text.splitlines()[-2:]]
-    return "\n".join(lines)
+        if (run / "session").exists() and holder(run / "agent.lock"):
+            disconnected = None
+        elif disconnected is None:
+            disconnected = IdleDeadline(job.patience, lambda: startup.daemons_busy(state))
+        if daemon := watch.crashing():
+            problem = f"the new version's {daemon} exited {startup.MOST_CRASHES} times"
+        elif disconnected is not None and disconnected.expired():
+            problem = (
+                f"the new version's agent did not connect to a manager within {disconnected.elapsed:.0f} s"
+            )
+        elif watch.deadline.expired():
+            problem = (
+                f"`pyswarm upgrade` did not confirm the new version within {watch.deadline.elapsed:.0f} s"
+            )
+        else:
+            time.sleep(0.1)
+            continue
+        raise Failure(f"{problem}\n{startup.recent_logs(state, systemd=systemd, lines=2)}")
 
 
 def _run(*command: str) -> None:

@@ -29,7 +29,7 @@ class StartupWatch:
         self._state = state
         self._run = run
         self._systemd = systemd
-        self._deadline = IdleDeadline(seconds, lambda: daemons_busy(state))
+        self.deadline = IdleDeadline(seconds, lambda: daemons_busy(state))
         self._earlier_restarts: dict[str, int] = {}
         self._next_check = time.monotonic()
 
@@ -37,7 +37,7 @@ class StartupWatch:
         """Return why waiting longer is useless, or "". Poll this at least once a second."""
         if name := self.crashing():
             return f"the {name} exited {MOST_CRASHES} times while starting"
-        return f"gave up after {self._deadline.elapsed:.0f} s" if self._deadline.expired() else ""
+        return f"gave up after {self.deadline.elapsed:.0f} s" if self.deadline.expired() else ""
 
     def crashing(self) -> str:
         """Return the name of a daemon that has been restarted `MOST_CRASHES` times during this watch, or ""."""

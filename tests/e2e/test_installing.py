@@ -48,7 +48,7 @@ def test_a_debian_package_installs_runs_and_goes(tmp_path: Path) -> None:
         told = machine.run(
             "pyswarm", "upgrade", "--force"
         )  # to what is there, packed anew from dpkg's own lists
-        assert f"{version('pyswarm')}, and well after" in told
+        assert f"upgraded to {version('pyswarm')} in" in told
         assert machine.run("pyswarm", "ps", "-q", "--no-trunc") == container, "it runs on"
 
         machine.run("dpkg", "-r", "pyswarm")

@@ -112,10 +112,11 @@ def test_a_version_that_does_not_start_is_taken_back(swarm: LabCluster) -> None:
     own = str(
         swarm.first.directory / "env/bin/python"
     )  # which finds it where the machine's very first one came from
-    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", "0.9", "--timeout", "8", timeout=300)
+    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", "0.9", timeout=150)
     assert done.returncode == 1
-    assert "was not well with 0.9, and has" in done.stderr
+    assert "did not become healthy with 0.9, and was rolled back" in done.stderr
     assert "it is broken" in done.stderr
+    assert "agent exited 4 times" in done.stderr, "it does not wait for the timeout"
     found = {name: node.description.engine_version for name, node in swarm.nodes().items()}
     assert len(set(found.values())) == 1, "the others were left alone"
     until(

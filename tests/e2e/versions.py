@@ -19,18 +19,19 @@ FORMER = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
 _ROOMS = ("cli", "engine_api", "pyswarm", "manager", "node_agent", "compose")
 
 
-def former_wheel(directory: Path) -> Path:
-    with tarfile.open(FORMER) as archive:
+def former_wheel(directory: Path, code: Path = FORMER) -> Path:
+    with tarfile.open(code) as archive:
         files = {
             member.name: archive.extractfile(member).read()  # type: ignore[union-attr]
             for member in archive.getmembers()
             if member.isfile()
         }
-    return _wheel(directory, FORMER.name.removeprefix("code-").removesuffix(".tar.xz"), files)
+    return _wheel(directory, code.name.removeprefix("code-").removesuffix(".tar.xz"), files)
 
 
-def present_wheel(directory: Path, version: str = "", **changed: str) -> Path:
-    """Of this checkout. `changed`: texts of files, named with `__` for `/` and without their `.py`."""
+def present_wheel(directory: Path, version: str = "", needs: str = "", **changed: str) -> Path:
+    """Of this checkout. `needs` is a requirement.
+    `changed`: texts of files, named with `__` for `/` and without their `.py`."""
     version = version or f"{__version__}.1"
     paths = (path for room in _ROOMS for path in (ROOT / room).rglob("*"))
     kept = (path for path in paths if path.is_file() and "__pycache__" not in path.parts)
@@ -38,15 +39,23 @@ def present_wheel(directory: Path, version: str = "", **changed: str) -> Path:
     first = files["pyswarm/__init__.py"].replace(f'"{__version__}"'.encode(), f'"{version}"'.encode())
     files["pyswarm/__init__.py"] = first
     files |= {f"{name.replace('__', '/')}.py": text.encode() for name, text in changed.items()}
-    return _wheel(directory, version, files)
+    return _wheel(directory, version, files, needs=needs)
 
 
-def _wheel(directory: Path, version: str, files: Mapping[str, bytes]) -> Path:
+def library_wheel(directory: Path, name: str) -> Path:
+    """A package with one empty module."""
+    return _wheel(directory, "1.0", {f"{name}.py": b""}, project=name)
+
+
+def _wheel(
+    directory: Path, version: str, files: Mapping[str, bytes], project: str = "pyswarm", needs: str = ""
+) -> Path:
     """What setuptools would make of the files, in a tenth of the time."""
     directory.mkdir(exist_ok=True)
-    target, info = directory / f"pyswarm-{version}-py3-none-any.whl", f"pyswarm-{version}.dist-info"
+    target, info = directory / f"{project}-{version}-py3-none-any.whl", f"{project}-{version}.dist-info"
+    requires = f"Requires-Dist: {needs}\n" if needs else ""
     described = {
-        f"{info}/METADATA": f"Metadata-Version: 2.1\nName: pyswarm\nVersion: {version}\n",
+        f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {project}\nVersion: {version}\n{requires}",
         f"{info}/WHEEL": "Wheel-Version: 1.0\nGenerator: tests\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
     }
     with zipfile.ZipFile(target, "w") as archive:
@@ -56,11 +65,11 @@ def _wheel(directory: Path, version: str, files: Mapping[str, bytes]) -> Path:
     return target
 
 
-def install(machines: Iterable[Machine], wheel: Path) -> None:
+def install(machines: Iterable[Machine], wheel: Path, python: str = sys.executable) -> None:
     """Give each machine an environment with the wheel. Its dependencies are those of the tests."""
     for machine in machines:
         environment = machine.directory / "env"
-        subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
+        subprocess.run([python, "-m", "venv", "--without-pip", environment], check=True)
         (site,) = (environment / "lib").glob("python*/site-packages")
         (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
         pip = [environment / "bin/python", "-m", "pip", "install", "-q", "--no-index", "--no-deps"]

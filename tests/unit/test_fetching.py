@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import platform
 import subprocess
 import zipfile
 from hashlib import sha256
@@ -10,9 +11,10 @@ from typing import Any
 
 import pytest
 
-from cli.machine import fetching
+from cli.machine import fetching, wheels
 from cli.machine.packages import chosen, version_of
-from node_agent.self_update import packing
+from cli.machine.wheels import WheelChoice
+from node_agent.self_update import installing, packing
 from node_agent.self_update.packing import Installed
 from pyswarm.errors import Invalid, NotFound
 
@@ -40,12 +42,12 @@ def test_pip_is_asked_for_it_where_it_came_from(origin: dict[str, Any], asked: l
     assert fetching.wanted("2.0", origin)[0] == asked
 
 
-def wheel(index: Path, name: str, version: str, needs: str = "") -> None:
+def wheel(index: Path, name: str, version: str, needs: str = "", tag: str = "py3-none-any") -> Path:
     """Put one into an index: a folder for each project (PEP 503)."""
     place = index / name
     place.mkdir(parents=True, exist_ok=True)
     stem = f"{name.replace('-', '_')}-{version}"
-    file, info = f"{stem}-py3-none-any.whl", f"{stem}.dist-info"
+    file, info = f"{stem}-{tag}.whl", f"{stem}.dist-info"
     described = f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n" + (
         needs and f"Requires-Dist: {needs}\n"
     )
@@ -56,21 +58,52 @@ def wheel(index: Path, name: str, version: str, needs: str = "") -> None:
     (place / "index.html").write_text(
         "".join(f'<a href="{each.name}">{each.name}</a>' for each in place.glob("*.whl"))
     )
+    return place / file
 
 
-def test_pip_brings_what_the_version_newly_needs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def node_takes(choice: WheelChoice) -> list[str]:
+    """Revise the choice until this machine's pip, which stands for a node's, accepts it."""
+    while True:
+        try:
+            installing.check([str(file) for file in choice.files])
+        except installing.Failure as error:
+            if not choice.revise(str(error)):
+                raise Invalid(f"{error}{wheels.advice(str(error))}") from None
+        else:
+            return [file.name for file in choice.files]
+
+
+def test_a_node_gets_the_wheels_for_its_architecture_and_the_dependencies_it_lacks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    index, here = tmp_path / "index", platform.machine()
+    own, foreign = f"py3-none-manylinux2014_{here}", "py3-none-manylinux2014_s390x"
+    named = [
+        wheel(tmp_path, "pyswarm", "99.0", needs="made-up-named"),
+        *(wheel(tmp_path, "made-up-named", "1", "made-up-missing<2,>=1", tag) for tag in (foreign, own)),
+    ]
+    for version, tag in (("1.5", foreign), ("1.5", own), ("2.0", own)):
+        wheel(index, "made-up-missing", version, tag=tag)
+    monkeypatch.setenv("PIP_INDEX_URL", index.as_uri())
+    monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
+    choice = WheelChoice(named, lambda requirement: fetching.dependency(requirement, here, tmp_path))
+    assert node_takes(choice) == [named[0].name, named[2].name, f"made_up_missing-1.5-{own}.whl"]
+    with pytest.raises(Invalid, match="Run `pip download 'made-up-named'`"):
+        node_takes(WheelChoice(named[:1], lambda requirement: ()))
+
+
+def test_pip_downloads_a_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     comes(monkeypatch, "wheel")
     index, scratch = tmp_path / "index", tmp_path / "scratch"
     scratch.mkdir()
     wheel(index, "pyswarm", "98.0")
-    wheel(index, "pyswarm", "99.0", needs="made-up-for-a-test>=1")
-    wheel(index, "made-up-for-a-test", "1.5")
+    wheel(index, "pyswarm", "99.0")
     monkeypatch.setenv("PIP_INDEX_URL", index.as_uri())
     monkeypatch.setenv("PIP_CONFIG_FILE", "/dev/null")
     found = chosen(["99.0"], scratch)
     assert found.version == "99.0"
-    assert [file.name.partition("-")[0] for file in found.files] == ["pyswarm", "made_up_for_a_test"]
-    with pytest.raises(NotFound, match=r"pip does not get pyswarm 97\.0 .*No matching distribution"):
+    assert [file.name.partition("-")[0] for file in found.files] == ["pyswarm"]
+    with pytest.raises(NotFound, match=r"pip cannot download pyswarm 97\.0 .*No matching distribution"):
         chosen(["97.0"], tmp_path)
 
 
@@ -108,7 +141,7 @@ def test_apt_looks_again_for_a_version_that_it_does_not_know(
     (repository / "Packages").write_text(packages)
     found = chosen(["98.0"], scratch)
     assert [version_of(file.name) for file in found.files] == ["98.0"] == [found.version]
-    with pytest.raises(NotFound, match=r"apt does not get pyswarm 97\.0"):
+    with pytest.raises(NotFound, match=r"apt cannot download pyswarm 97\.0"):
         chosen(["97.0"], tmp_path)
 
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
+import io
+from types import SimpleNamespace
 
 import pytest
 
 from cli.machine.packages import chosen, version_of
-from cli.machine.upgrading import in_order, name_of, unwell
+from cli.machine.status_line import StatusLine
+from cli.machine.upgrading import downgrade_warning, health_problem, in_order, name_of
 from node_agent.self_update.packing import Installed, Unpackable, fitting
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
@@ -34,9 +37,9 @@ def test_managers_come_first_and_the_leader_last() -> None:
 
 def test_no_node_is_upgraded_beside_one_that_is_not_well() -> None:
     well = [node("m1", "leader"), node("w1")]
-    assert unwell(well[1], well) == ""
-    assert "m2" in unwell(well[1], [*well, node("m2", "unreachable")])
-    assert "down" in unwell(node("w1", state=NodeState.DOWN), well)
+    assert health_problem(well[1], well) == ""
+    assert "m2" in health_problem(well[1], [*well, node("m2", "unreachable")])
+    assert "down" in health_problem(node("w1", state=NodeState.DOWN), well)
 
 
 @pytest.mark.parametrize(
@@ -87,3 +90,28 @@ def test_what_is_no_package_is_refused(tmp_path: object) -> None:
     with pytest.raises(Invalid, match="none of pyswarm's"):
         chosen(files[:1], place)
     assert dataclasses.asdict(chosen(files[1:2], place))["version"] == "1.0"
+
+
+def test_a_downgrade_is_called_one() -> None:
+    nodes = [Node(id="n", description=NodeDescription(hostname="m1", engine_version="0.10.0"))]
+    assert "0.9.1 is a downgrade for m1 (0.10.0)" in downgrade_warning(nodes, "0.9.1")
+    assert [downgrade_warning(nodes, version) for version in ("0.10.0", "1.0rc1")] == ["", ""]
+
+
+@pytest.mark.parametrize(
+    ("terminal", "expected"),
+    [
+        (False, "[0:00] w1: installing\n[1:05] w1: checking\n"),
+        (True, "\r\x1b[K[0:00] w1: installing\r\x1b[K[1:05] w1: checking\r\x1b[K"),
+    ],
+)
+def test_each_step_is_shown_once_with_the_elapsed_time(terminal: bool, expected: str) -> None:
+    out, clock = io.StringIO(), SimpleNamespace(monotonic=lambda: 100.0)
+    out.isatty = lambda: terminal
+    status = StatusLine(out, clock)
+    status.show("w1: installing")
+    clock.monotonic = lambda: 165.0
+    status.show("w1: installing")
+    status.show("w1: checking")
+    status.clear()
+    assert out.getvalue() == expected

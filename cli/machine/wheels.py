@@ -1,0 +1,83 @@
+"""Chooses the wheels that one node needs for an upgrade.
+
+Nodes install without a package index, and differ in architecture, Python version and installed packages. So the node's
+own pip decides: the upgrade is tried without changing anything, and the choice is revised by pip's complaint until it
+has none. This works with nodes of every released version.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+
+_UNSUPPORTED = re.compile(
+    r"([\w.]+)-\S+\.whl is not a supported wheel on this platform|Package '([\w.-]+)' requires a different Python"
+)
+_MISSING = re.compile(
+    r"No matching distribution found for ([A-Za-z0-9][\w.-]*)(?:\[[\w,.-]*\])?([<>=!~][\w.*<>=!~,+]*)?"
+)
+"""The name and the version specifiers only: the text comes from another machine, and goes to pip here."""
+
+Download = Callable[[str], Iterable[Path]]
+"""Yields wheels that satisfy a requirement, the one that most likely fits the node first."""
+
+
+class WheelChoice:
+    """One wheel per project, for one node."""
+
+    def __init__(self, named: Sequence[Path], download: Download) -> None:
+        """`named` are the wheels that the user gave. Several of one project are alternatives."""
+        self._download = download
+        projects = dict.fromkeys(map(_project_of, named))
+        self._alternatives: dict[str, Iterator[Path]] = {
+            project: iter([file for file in named if _project_of(file) == project]) for project in projects
+        }
+        self._chosen = {project: next(files) for project, files in self._alternatives.items()}
+        self._downloaded: set[str] = set()
+
+    @property
+    def files(self) -> Sequence[Path]:
+        return [*self._chosen.values()]
+
+    def revise(self, pip_error: str) -> bool:
+        """Change the choice in answer to the node's pip. Return False if no other wheel can help. May download."""
+        if found := _UNSUPPORTED.search(pip_error):
+            project = _normalized(found[1] or found[2])
+            if project not in self._chosen or project == "pyswarm":
+                return False
+            del self._chosen[project]
+            self._take_next(project)
+            return True  # without an alternative, the node may not need this project at all
+        found = _MISSING.search(pip_error)
+        if found is None or (project := _normalized(found[1])) in self._downloaded:
+            return False
+        self._downloaded.add(project)
+        self._alternatives[project] = iter(self._download(found[1] + (found[2] or "")))
+        return self._take_next(project)
+
+    def _take_next(self, project: str) -> bool:
+        file = next(self._alternatives[project], None)
+        if file is not None:
+            self._chosen[project] = file
+        return file is not None
+
+
+def advice(pip_error: str) -> str:
+    """Return how the user can supply a dependency that could not be downloaded; "" for other errors."""
+    found = _MISSING.search(pip_error)
+    if found is None:
+        return ""
+    return (
+        f"\n{found[1]} could not be downloaded here. Run `pip download '{found[1]}{found[2] or ''}'` on a machine with "
+        "the node's architecture and Python version, and pass the downloaded wheels to `pyswarm upgrade` as well"
+    )
+
+
+def _project_of(wheel: Path) -> str:
+    return _normalized(wheel.name.partition("-")[0])
+
+
+def _normalized(name: str) -> str:
+    """Return a project's name in the form of PEP 503."""
+    return re.sub(r"[-_.]+", "-", name).lower()
