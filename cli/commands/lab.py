@@ -87,11 +87,12 @@ def up(
         join=not no_join,
     )
     click.echo(_table(made, "", False), nl=False)
+    command = shlex.join(made.init_arguments()) if no_join else "node ls"
     which = [
         *(("--lab", name) if name != "lab" else ()),
         *(("--lab-dir", str(directory)) if directory else ()),
     ]
-    click.echo(f"\nTry: pyswarm lab exec {shlex.join([*which, 'm1'])} pyswarm node ls")
+    click.echo(f"\nTry: pyswarm lab exec {shlex.join([*which, 'm1'])} pyswarm {command}")
 
 
 @lab.command(cls=GoCommand)

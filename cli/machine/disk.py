@@ -1,4 +1,4 @@
-"""What the disk below the state directory must be able to do."""
+"""Checks and creates a node's state directory."""
 
 from __future__ import annotations
 
@@ -6,12 +6,55 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from pyswarm.errors import Fatal
+from pyswarm.errors import Conflict, Fatal
+from pyswarm.host.nodeconfig import STATE_DIR, STATE_ENTRIES
+
+
+def is_ours(state: Path) -> bool:
+    """Return whether entries such as `log` or `certs` in this directory can be taken to be pyswarm's.
+
+    A directory that also holds other files may have been given as --state-dir by mistake. Then they are pyswarm's only
+    if a node lives there, or if `agent` is the only one: `leave` keeps volumes and images in it.
+    """
+    if state == STATE_DIR or (state / "node.json").exists() or not _is_shared(state):
+        return True
+    return not any((state / name).exists() for name in STATE_ENTRIES if name != "agent") and (
+        not (state / "agent").exists()
+        or any((state / "agent" / name).is_dir() for name in ("volumes", "images"))
+    )
+
+
+def _is_shared(state: Path) -> bool:
+    names = (path.name for path in state.iterdir()) if state.is_dir() else ()
+    return any(
+        name not in (*STATE_ENTRIES, "lost+found") and not name.startswith(".node.json.") for name in names
+    )
+
+
+def check_state_directory(state: Path) -> None:
+    """Raise Conflict if a node would overwrite the user's files in the directory, or Fatal if its file system cannot
+    hold containers."""
+    if not is_ours(state):
+        names = ", ".join(name for name in STATE_ENTRIES if (state / name).exists())
+        raise Conflict(
+            f"{state} holds other files, and pyswarm would take over these entries: {names}. "
+            "Choose an empty directory with --state-dir"
+        )
+    check_layers(state)
+
+
+def create_state_directory(state: Path) -> None:
+    """Create it, accessible only to root. A directory that also holds the user's files keeps its mode; pyswarm's
+    entries in it are private by themselves."""
+    state.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if state == STATE_DIR or not _is_shared(state):
+        state.chmod(0o700)
 
 
 def check_layers(state: Path) -> None:
-    """Raise Fatal where no container's writable layer can lie: the kernel refuses overlays over an overlay (inside a
-    container, say), NFS, FAT and others. Tried, not looked up, with a mount at the nearest directory that exists."""
+    """Raise Fatal if the file system cannot hold containers' writable layers. The kernel refuses an overlay on another
+    overlay (inside a container, for example), on NFS, FAT and others. This tries a mount in the nearest directory that
+    exists."""
     place = next(path for path in (state, *state.parents) if path.is_dir())
     with tempfile.TemporaryDirectory(prefix=".pyswarm-check-", dir=place) as name:
         lower, upper, work, merged = (Path(name) / part for part in ("lower", "upper", "work", "merged"))
@@ -28,9 +71,9 @@ def check_layers(state: Path) -> None:
             subprocess.run(["umount", str(merged)], check=True, capture_output=True)
             return
     raise Fatal(
-        f"{state} cannot hold containers' writable layers: it lies on {_file_system(place)}, over which the kernel "
-        "mounts no overlay. Choose a directory on ext4, xfs or btrfs with --state-dir, or mount a volume there "
-        f"({tried.stderr.strip().splitlines()[0] if tried.stderr.strip() else 'mount said nothing'})"
+        f"{state} cannot hold containers' writable layers: it is on {_file_system(place)}, where the kernel cannot "
+        "mount an overlay. Choose a directory on ext4, xfs or btrfs with --state-dir, or mount a volume there "
+        f"({tried.stderr.strip().splitlines()[0] if tried.stderr.strip() else 'mount printed no error'})"
     )
 
 
@@ -38,4 +81,4 @@ def _file_system(path: Path) -> str:
     found = subprocess.run(
         ["stat", "-f", "-c", "%T", str(path)], capture_output=True, text=True, check=False
     ).stdout.strip()
-    return found or "a file system that is not known"
+    return found or "an unknown file system"

@@ -1,4 +1,4 @@
-"""`pyswarm doctor`: what is wrong with this machine, with other nodes, or between them, and what puts it right."""
+"""`pyswarm doctor`: finds problems on this machine, on other nodes and between them, and suggests a fix for each."""
 
 from __future__ import annotations
 
@@ -22,35 +22,51 @@ from pyswarm.remote.node_client import ask
 if TYPE_CHECKING:
     from pyswarm.client import Client
 
+Report = Mapping[str, Sequence[Finding]]
+"""Findings by heading, which is usually a node's name."""
+
 
 @click.command(cls=GoCommand)
 @click.argument("names", nargs=-1, metavar="[NODE]...", shell_complete=complete("node"))
-@click.option("-a", "--all", "everywhere", is_flag=True, help="Examine all nodes, and the ways between them.")
-@click.option("--fix", is_flag=True, help="First put right what can be without harm: see below.")
+@click.option(
+    "-a", "--all", "everywhere", is_flag=True, help="Check all nodes, and the network between them."
+)
+@click.option("--fix", is_flag=True, help="First fix what can be fixed safely.")
 def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
-    """Examine this machine, or nodes.
+    """Check this machine or the cluster's nodes for problems.
 
-    Kernel, cgroups, programs, disk, memory, clock, certificate, DNS, etcd, quorum, ports and packets between
-    nodes: each finding comes with what puts it right. The exit code is 1 where there is one.
+    Checks the kernel, cgroups, required programs, disk, memory, clock, certificate, DNS, etcd, quorum, and the ports
+    and packets between nodes. Each problem comes with a fix. The exit code is 1 if there is any. With a remote
+    context or --host, all nodes of that cluster are checked instead of this machine.
 
-    --fix has nodes make their links, addresses and packet rules anew where these are not as they should be; on
-    this machine it also loads the kernel's modules, installs missing packages and starts the daemons."""
+    With nodes, --fix recreates their links, addresses and nftables rules where these are wrong. Without, it loads
+    kernel modules, installs missing packages and starts the daemons on this machine."""
     app = current_app()
-    if names or everywhere:
-        found = app.run(lambda client: _examined(app, client, names, fix))
+    if names or everywhere or not app.is_local:
+        report = app.run(lambda client: _check_nodes(app, client, names, fix))
     else:
         if fix:
-            doctor_fix.here(app.state_dir)
-        found = _here(app)
-    for name, findings in found.items():
-        click.echo(f"{name}: {'all is well' if not findings else f'{len(findings)} to look at'}")
-        for each in findings:
-            click.echo(shown(each))
-    return int(any(found.values()))
+            doctor_fix.fix_this_machine(app.state_dir)
+        report = _check_this_machine(app)
+    click.echo("\n".join(format_report(report)))
+    return int(any(report.values()))
 
 
-def shown(finding: Finding) -> str:
-    """A finding and its remedy, as lines that fit."""
+def format_report(report: Report) -> Iterable[str]:
+    """Yield the lines of a report. With several headings, the last line sums it up. Pure."""
+    for name, findings in report.items():
+        yield f"{name}: {_problems(len(findings))}"
+        yield from map(format_finding, findings)
+    if len(report) > 1:
+        yield f"Found {_problems(sum(map(len, report.values())))}."
+
+
+def _problems(count: int) -> str:
+    return "1 problem" if count == 1 else f"{count or 'no'} problems"
+
+
+def format_finding(finding: Finding) -> str:
+    """Return a finding and its fix, wrapped to the terminal's width."""
     mark = "!" if finding.severe else "-"
     lines = [paragraph(f"{mark} {finding.check}: {finding.text}", "  ", "    ")]
     if finding.remedy:
@@ -58,8 +74,8 @@ def shown(finding: Finding) -> str:
     return "\n".join(lines)
 
 
-def _here(app: App) -> Mapping[str, Sequence[Finding]]:
-    """This machine alone, whether it is a node or not; its managers are asked for nothing."""
+def _check_this_machine(app: App) -> Report:
+    """Check this machine, whether it is a node or not, without asking a manager for anything."""
     import socket
 
     from node_agent import health
@@ -75,29 +91,26 @@ def _here(app: App) -> Mapping[str, Sequence[Finding]]:
     return {socket.gethostname(): (*more, *_read(health.examine(config, now, Examine(now=now, ways=ways))))}
 
 
-async def _examined(
-    app: App, client: Client, names: Sequence[str], fix: bool
-) -> Mapping[str, Sequence[Finding]]:
+async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool) -> Report:
     nodes = await client.nodes()
     chosen = [await client.get(Node, name) for name in names] or nodes
     if fix:
-        await doctor_fix.there(client, chosen)
-    answers = await asyncio.gather(*(_of(app, client, node, nodes) for node in chosen))
+        await doctor_fix.repair_networks(client, chosen)
+    answers = await asyncio.gather(*(_check_node(app, client, node, nodes) for node in chosen))
     found = {node.description.hostname or node.id: each for node, each in zip(chosen, answers, strict=True)}
     if names:
         return found
     cluster = (await client.info()).cluster
     port = cluster.spec.data_path_port if cluster is not None else 4789
-    between = tunnels.judged(await tunnels.tried(client, nodes), port)
-    return {**found, "the cluster": (*of_cluster(nodes), *between)}
+    paths = tunnels.path_findings(await tunnels.probe_paths(client, nodes), port)
+    return {**found, "between the nodes": (*of_cluster(nodes), *paths)}
 
 
-async def _of(app: App, client: Client, node: Node, nodes: Sequence[Node]) -> Sequence[Finding]:
+async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node]) -> Sequence[Finding]:
     if node.status.state != NodeState.READY:
-        remedy = "start the machine, or on it: pyswarm start, pyswarm doctor"
-        return (
-            Finding(check="node", text=f"it is {node.status.state.name.lower()}", remedy=remedy, severe=True),
-        )
+        remedy = "start the machine, or run `pyswarm start` and `pyswarm doctor` on it"
+        text = f"the node is {node.status.state.name.lower()}"
+        return (Finding(check="node", text=text, remedy=remedy, severe=True),)
     try:
         answer = await ask(client, Examine(now=app.now(), ways=tuple(ways(node, nodes))), node=node.id)
     except PyswarmError as error:
@@ -110,21 +123,21 @@ def _read(answer: Iterable[Mapping[str, Any]]) -> Sequence[Finding]:
 
 
 def ways(node: Node, nodes: Iterable[Node]) -> list[Way]:
-    """What a node has to reach: the API of each manager, and, as a manager, their etcd too. Pure."""
+    """Return the ports that a node must reach: the API and the join port of every other manager. Pure."""
     found: list[Way] = []
     for other in nodes:
         manager = other.manager_status
         if manager is None or other.id == node.id:
             continue
-        for place, what in ((manager.api, "the managers' API"), (manager.addr, "joining")):
-            host, _, port = place.rpartition(":")
+        for address, purpose in ((manager.api, "the managers' API"), (manager.addr, "joining")):
+            host, _, port = address.rpartition(":")
             if port.isdecimal():
-                found.append(Way(name=other.description.hostname, address=host, port=int(port), what=what))
+                found.append(Way(name=other.description.hostname, address=host, port=int(port), what=purpose))
     return found
 
 
 def of_cluster(nodes: Sequence[Node]) -> Iterable[Finding]:
-    """What no single machine can know: the managers' quorum, and versions that differ. Pure."""
+    """Yield the findings that no single node can make: about the managers' quorum, and mixed versions. Pure."""
     managers = [node for node in nodes if node.manager_status is not None]
     states = [(n.description.hostname, n.manager_status.reachability) for n in managers if n.manager_status]
     lost = [name for name, state in states if state != "reachable"]
@@ -134,13 +147,13 @@ def of_cluster(nodes: Sequence[Node]) -> Iterable[Finding]:
             check="managers",
             text=f"{', '.join(lost)} cannot be reached: {left} of {len(managers)} managers are up, and "
             f"{len(managers) // 2 + 1} are needed",
-            remedy="start them, or: pyswarm node demote, and pyswarm node rm --force",
+            remedy="start them, or remove them with `pyswarm node demote` and `pyswarm node rm --force`",
             severe=True,
         )
     if len(managers) == 2:
         yield Finding(
             check="managers",
-            text="of two managers none may be lost: that is worse than one",
+            text="with two managers, losing either one loses the quorum: that is less reliable than one manager",
             remedy="add a third: pyswarm node promote NODE",
         )
     versions = sorted({node.description.engine_version for node in nodes if node.description.engine_version})
@@ -148,5 +161,5 @@ def of_cluster(nodes: Sequence[Node]) -> Iterable[Finding]:
         yield Finding(
             check="versions",
             text=f"the nodes have different versions: {', '.join(versions)}",
-            remedy="install the newest one on all, the managers first",
+            remedy="bring all nodes to the newest one with `pyswarm upgrade`",
         )

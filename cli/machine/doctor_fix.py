@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-def here(state: Path) -> None:
+def fix_this_machine(state: Path) -> None:
     """This machine, whether it is a node or not."""
     if os.geteuid() != 0:
         raise Invalid("putting things right needs root: try again with sudo")
@@ -39,7 +39,7 @@ def here(state: Path) -> None:
         click.echo("started the node's daemons")
 
 
-async def there(client: Client, nodes: Iterable[Node]) -> None:
+async def repair_networks(client: Client, nodes: Iterable[Node]) -> None:
     """The kernel's links, addresses and packet rules of nodes that answer."""
     for node in nodes:
         if node.status.state != NodeState.READY:

@@ -128,7 +128,7 @@ def init(options: InitOptions) -> InitResult:
     if options.force_new_cluster and (options.state_dir / "node.json").exists():
         return _recover(options)
     check_unused(options.state_dir)
-    disk.check_layers(options.state_dir)
+    disk.check_state_directory(options.state_dir)
     config = _config(options)
     spec = _cluster_spec(options)
     check_ports(config)
@@ -138,8 +138,7 @@ def init(options: InitOptions) -> InitResult:
     backup = _backup(options.restore, options.passphrase) if options.restore else None
     created = not options.state_dir.exists()
     try:
-        options.state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-        options.state_dir.chmod(0o700)
+        disk.create_state_directory(options.state_dir)
         tmpfs.ensure(options.run_dir)
         node = NodeSpec(
             role="manager", availability=_availability(options.availability), labels=options.labels

@@ -46,9 +46,11 @@ if [ ! -e $policy ]; then
     printf '#!/bin/sh\nexit 101\n' > $policy && chmod +x $policy
     trap 'rm -f $policy' EXIT
 fi
-# Nor may etcd's do so at the next boot: pyswarm runs an etcd of its own.
+# etcd's service must not start at the next boot either, because pyswarm runs its own etcd. An etcd service that the
+# user installed without the package has the same name, and is left alone.
 drop_in=/etc/systemd/system/etcd.service.d/pyswarm.conf
-if [[ " ${missing[*]} " == *" etcd-server "* && ! -e $drop_in ]]; then
+if [[ " ${missing[*]} " == *" etcd-server "* && ! -e $drop_in && ! -e /etc/systemd/system/etcd.service &&
+    ! -e /usr/local/lib/systemd/system/etcd.service ]]; then
     mkdir -p "${drop_in%/*}"
     printf '%s\n' "# Made when pyswarm's packages were installed. Delete this file to use the service." "[Unit]" \
         "ConditionPathExists=!$drop_in" > $drop_in

@@ -58,7 +58,7 @@ def join(options: JoinOptions) -> NodeConfig:
     manager answers."""
     initializing.check_unused(options.state_dir)
     initializing.check_machine()
-    disk.check_layers(options.state_dir)
+    disk.check_state_directory(options.state_dir)
     token = pki.parse_token(options.token)
     host, port = initializing.split_port(options.remote)
     if not host:
@@ -182,8 +182,7 @@ async def _ask(
 
 
 def _write(config: NodeConfig, admission: Admission) -> None:
-    config.state.mkdir(mode=0o700, parents=True, exist_ok=True)
-    config.state.chmod(0o700)
+    disk.create_state_directory(config.state)
     config.certs.mkdir(mode=0o700, exist_ok=True)
     write_private(config.certs / "ca.pem", admission.ca.encode())
     write_private(config.certs / "node.pem", admission.answer.cert.encode())

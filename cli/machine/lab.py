@@ -113,7 +113,7 @@ class Machine:
         enter = shlex.join(["nsenter", *inside, f"--mount={self.mount_namespace}", "--", "env", "-C"])
         return ["sh", "-c", f'exec {enter} "$PWD" "$@"', "sh", program, *arguments]
 
-    def exec(self, *command: str, timeout: float = 240.0) -> subprocess.CompletedProcess[str]:
+    def exec(self, *command: str, timeout: float | None = 240.0) -> subprocess.CompletedProcess[str]:
         """Run a command on this machine; its output as text, whether it failed or not."""
         return subprocess.run(
             self.argv(command),
@@ -125,7 +125,7 @@ class Machine:
             timeout=timeout,
         )
 
-    def pyswarm(self, *arguments: str, timeout: float = 240.0) -> str:
+    def pyswarm(self, *arguments: str, timeout: float | None = 240.0) -> str:
         """Run `pyswarm ARGUMENTS` here; its output. Raises Fatal with its own words when it fails."""
         result = self.exec("pyswarm", *arguments, timeout=timeout)
         if result.returncode:
@@ -242,7 +242,9 @@ class Lab:
     private_dirs: Sequence[str] = ()
     """Directories of which each machine has its own copy."""
     forwarding: str = ""
-    """What ip_forward was before this lab set it; "" when it did not."""
+    """The value of ip_forward before this lab set it; "" if it did not."""
+    bridges: Sequence[str] = ()
+    """The host's bridges before this lab set ip_forward. A later one, such as Docker's, needs it to stay on."""
 
     # ------------------------------------------------------------------------------ its parts
 
@@ -328,7 +330,12 @@ class Lab:
             internet=internet,
             private_dirs=private_dirs,
             forwarding=_FORWARDING.read_text().strip() if internet else "",
+            bridges=_bridges() if internet else (),
         )
+        if directory.is_dir() and any(path.name != "lost+found" for path in directory.iterdir()):
+            raise Conflict(
+                f"{directory} is not empty, and `lab down` would delete its files: choose another --lab-dir"
+            )
         try:
             lab._build()
             if join:
@@ -410,8 +417,12 @@ class Lab:
 
     def init(self, *flags: str) -> None:
         """`pyswarm init` on the first machine."""
+        self.machines[0].pyswarm(*self.init_arguments(), *flags, timeout=None)
+
+    def init_arguments(self) -> list[str]:
+        """Return the `pyswarm` arguments that start a cluster on the first machine."""
         first = self.machines[0]
-        first.pyswarm("init", "--advertise-addr", first.address, *self._flags(first), *flags)
+        return ["init", "--advertise-addr", first.address, *self._flags(first)]
 
     def join_all(self) -> None:
         """The other machines join: managers one after the other (Raft takes one at a time), workers at once."""
@@ -422,7 +433,7 @@ class Lab:
 
     def join(self, machine: Machine) -> None:
         """`pyswarm join` on one machine, with the token of its role."""
-        machine.pyswarm("join", *self.join_arguments(machine))
+        machine.pyswarm("join", *self.join_arguments(machine), timeout=None)
 
     def join_arguments(self, machine: Machine, token: str = "") -> list[str]:
         """What `pyswarm join` is to be called with there."""
@@ -452,7 +463,8 @@ class Lab:
         _try("ip", "link", "delete", self.bridge)
         if self.internet:
             _try("nft", "delete", "table", "ip", self.table)
-            _FORWARDING.write_text(f"{self.forwarding}\n")
+            if set(_bridges()) <= set(self.bridges):
+                _FORWARDING.write_text(f"{self.forwarding}\n")
         shutil.rmtree(self.directory, ignore_errors=True)
         if self.directory.exists():
             raise Fatal(
@@ -555,6 +567,10 @@ def _call(*command: str) -> str:
 def _try(*command: str) -> None:
     """Run a program whose failure means that there was nothing to do."""
     subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+
+
+def _bridges() -> list[str]:
+    return sorted(path.parent.name for path in Path("/sys/class/net").glob("*/bridge"))
 
 
 def _pids() -> Iterator[int]:

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from cli.machine import disk
 from pyswarm.errors import Conflict, Fatal, NotFound, PyswarmError, Unavailable
 from pyswarm.host import nodeconfig, tmpfs
 from pyswarm.host.daemons import delete, stop, systemd_runs, wait_until
@@ -53,7 +53,7 @@ def leave(
             raise
         announce(doomed)
         tmpfs.remove(run)
-        shutil.rmtree(state, ignore_errors=True)
+        _delete_state(state, purge=True)
         return ()
     except Fatal:
         if not force:
@@ -210,14 +210,20 @@ def take_down(config: NodeConfig, *, purge: bool) -> None:
 def forget(config: NodeConfig, *, purge: bool) -> None:
     """Delete the node's state; without `purge`, volumes and images stay."""
     tmpfs.remove(config.run)
-    if purge:
-        shutil.rmtree(config.state, ignore_errors=True)
+    _delete_state(config.state, purge=purge)
+
+
+def _delete_state(state: Path, *, purge: bool) -> None:
+    """Delete pyswarm's entries of the state directory, and the directory itself if nothing else is in it."""
+    if not disk.is_ours(state):
         return
-    agent = config.state / "agent"
-    for parent, kept in ((agent, KEPT), (config.state, ("agent",))):
-        for path in parent.iterdir() if parent.is_dir() else ():
-            if path.name not in kept:
-                delete(path)
-    for path in (agent, config.state):
+    agent = state / "agent"
+    doomed = [state / name for name in nodeconfig.STATE_ENTRIES if purge or name != "agent"]
+    if not purge and agent.is_dir():
+        doomed += [path for path in agent.iterdir() if path.name not in KEPT]
+    # The settings go last: they mark the directory as pyswarm's if this is interrupted.
+    for path in (*state.glob(".node.json.*"), *reversed(doomed)):
+        delete(path)
+    for path in (agent, state):
         with contextlib.suppress(OSError):
             path.rmdir()

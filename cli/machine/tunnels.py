@@ -1,4 +1,4 @@
-"""The ways that overlay networks take between the nodes, tried from all ends at once."""
+"""Tests the paths that overlay networks take between the nodes, from all nodes at the same time."""
 
 from __future__ import annotations
 
@@ -15,32 +15,33 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 SECONDS = 4.0
-"""For which the nodes ask each other."""
+"""How long the nodes probe each other."""
 FAR = 0.1
-"""Seconds there and back from which on people should know."""
+"""The round-trip time in seconds above which a path is reported."""
+_VXLAN_OVERHEAD = 50
 
 Answers = Mapping[tuple[str, str], Passed]
-"""(who asked, who was asked) -> what `node.probe` says of it."""
+"""(probing node, probed node) -> the result of `node.probe`."""
 
 
-async def tried(client: Client, nodes: Sequence[Node]) -> Answers:
-    """Nodes that are not ready, or too old for it, are left out."""
-    there = {number: node for number, node in enumerate(nodes, 1) if node.status.state == NodeState.READY}
-    there = {number: node for number, node in there.items() if node.data_path_addr}
-    if len(there) < 2:
+async def probe_paths(client: Client, nodes: Sequence[Node]) -> Answers:
+    """Probe all paths. Nodes that are not ready, or too old for the probe, are left out."""
+    ready = {number: node for number, node in enumerate(nodes, 1) if node.status.state == NodeState.READY}
+    ready = {number: node for number, node in ready.items() if node.data_path_addr}
+    if len(ready) < 2:
         return {}
 
-    async def of(number: int) -> Mapping[str, Passed]:
-        peers = tuple(End(number=n, address=node.data_path_addr) for n, node in there.items() if n != number)
+    async def probe_from(number: int) -> Mapping[str, Passed]:
+        peers = tuple(End(number=n, address=node.data_path_addr) for n, node in ready.items() if n != number)
         try:
             return await ask(
-                client, Probe(number=number, seconds=SECONDS, peers=peers), node=there[number].id
+                client, Probe(number=number, seconds=SECONDS, peers=peers), node=ready[number].id
             )
         except PyswarmError:
             return {}
 
-    found = dict(zip(there, await asyncio.gather(*map(of, there)), strict=True))
-    names = {str(number): node.description.hostname for number, node in there.items() if found[number]}
+    found = dict(zip(ready, await asyncio.gather(*map(probe_from, ready)), strict=True))
+    names = {str(number): node.description.hostname for number, node in ready.items() if found[number]}
     return {
         (names[str(number)], names[other]): answer
         for number, answers in found.items()
@@ -49,42 +50,51 @@ async def tried(client: Client, nodes: Sequence[Node]) -> Answers:
     }
 
 
-def judged(answers: Answers, port: int) -> Iterator[Finding]:
-    """What is wrong with the ways; a way that is closed is told once for both ends, and one machine that nobody reaches
-    in one sentence. Pure."""
+def path_findings(answers: Answers, port: int) -> Iterator[Finding]:
+    """Yield one finding per faulty path, and a single one for a node that no other node reaches. Pure."""
     names = sorted({name for pair in answers for name in pair})
     closed = {frozenset(pair) for pair, answer in answers.items() if answer["delay"] < 0}
-    alone = [name for name in names if all(frozenset((name, o)) in closed for o in names if o != name)]
-    if len(names) > 2 and len(alone) < len(names):
-        for name in alone:
+    isolated = [name for name in names if all(frozenset((name, o)) in closed for o in names if o != name)]
+    if len(names) > 2 and len(isolated) < len(names):
+        for name in isolated:
             closed = {pair for pair in closed if name not in pair}
             yield _closed(f"between {name} and the other nodes", port)
     for one, other in sorted(map(sorted, closed)):
         yield _closed(f"between {one} and {other}", port)
     for (one, other), answer in sorted(answers.items()):
         if one < other and answer["delay"] >= 0:
-            yield from _narrow_or_far(one, other, answer)
+            # A node with a smaller MTU sends no packets that are too large, so only the other one notices.
+            yield from _narrow(one, other, (answer, answers.get((other, one), answer)))
+            if answer["delay"] > FAR:
+                yield _far(one, other, answer["delay"])
 
 
 def _closed(where: str, port: int) -> Finding:
     return Finding(
         check="overlay",
-        text=f"{where} no VXLAN packets pass: containers there do not reach each other",
-        remedy=f"open UDP port {port} in the firewalls on the way, in both directions",
+        text=f"{where} no VXLAN packets pass: their containers cannot reach each other",
+        remedy=f"open UDP port {port} in all firewalls between them, in both directions",
     )
 
 
-def _narrow_or_far(one: str, other: str, answer: Passed) -> Iterator[Finding]:
-    if not answer["large"]:
-        yield Finding(
-            check="overlay",
-            text=f"between {one} and {other} small packets pass, and large ones are lost: connections hang",
-            remedy="give the nodes' links the MTU that the way has (ip link set DEV mtu N), or networks a smaller one: "
-            "--opt com.docker.network.driver.mtu=1350",
-        )
-    if answer["delay"] > FAR:
-        yield Finding(
-            check="overlay",
-            text=f"{one} and {other} are {answer['delay'] * 1000:.0f} ms apart, there and back",
-            remedy="keep managers near each other, and services that talk much on one side: placement constraints",
-        )
+def _narrow(one: str, other: str, directions: Sequence[Passed]) -> Iterator[Finding]:
+    lossy = [answer for answer in directions if answer["delay"] >= 0 and not answer["large"]]
+    if not lossy:
+        return
+    mtu = min(answer.get("mtu", 0) for answer in lossy)
+    link, network = (mtu, mtu - _VXLAN_OVERHEAD) if mtu else ("PATH_MTU", f"PATH_MTU-{_VXLAN_OVERHEAD}")
+    yield Finding(
+        check="overlay",
+        text=f"between {one} and {other} small packets pass, and large ones are lost: connections can hang",
+        remedy=(f"an MTU of {mtu} works. " if mtu else "")
+        + f"Run `ip link set DEV mtu {link}` on both nodes, or create networks with "
+        f"--opt com.docker.network.driver.mtu={network}",
+    )
+
+
+def _far(one: str, other: str, delay: float) -> Finding:
+    return Finding(
+        check="overlay",
+        text=f"the round-trip time between {one} and {other} is {delay * 1000:.0f} ms",
+        remedy="keep managers close together, and use placement constraints to keep chatty services on one side",
+    )

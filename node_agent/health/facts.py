@@ -22,6 +22,8 @@ from pyswarm.transport import pki
 
 PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
 """Programs of a node."""
+_ROOT_ONLY_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
+"""Directories that the daemons search, but that other users' PATH lacks on Debian."""
 LINKS = ("bridge", "veth", "vxlan")
 """Kinds of links that networks are made of."""
 ANSWER_TIME = 2.0
@@ -145,7 +147,7 @@ def meminfo() -> Mapping[str, int]:
 
 def _version(program: str) -> str:
     """What a program says of its version; "" where it is missing, "?" where it says none."""
-    found = shutil.which(program)
+    found = shutil.which(program) or shutil.which(program, path=_ROOT_ONLY_PATH)
     if found is None:
         return ""
     done = subprocess.run([found, "--version"], capture_output=True, text=True, check=False)

@@ -16,6 +16,7 @@ from node_agent.network.netlink import Link
 from pyswarm.validation.lan_networks import MODES
 
 SYSCTLS = Path("/proc/sys/net")
+_ROUTED_KINDS = ("bridge", "tun", "wireguard")
 _NEIGHBOURS = {"gc_thresh1": 8192, "gc_thresh2": 49152, "gc_thresh3": 65536}
 """The size of the neighbour table, which all namespaces share. The default of about 1,000 is filled by some thirty
 tasks that all talk to each other. These values are Docker Swarm's."""
@@ -112,6 +113,14 @@ class Forwarding:
         with contextlib.suppress(FileNotFoundError):
             return self._closed.read_text().splitlines()
         return ()
+
+    def needed_by_newer(self, links: Iterable[Link]) -> bool:
+        """Return whether the machine has got a bridge or a VPN link since forwarding was turned on. Its owner, Docker
+        for example, found forwarding on and relies on it."""
+        earlier = {name for pair in self.closed for name in pair.split('"')[1::2]}
+        return bool(earlier) and any(
+            link.kind in _ROUTED_KINDS and link.name not in earlier for link in links
+        )
 
     def restore(self, *, others: bool) -> None:
         """Restore the previous setting, unless `others` (other agents on this machine) still need forwarding."""

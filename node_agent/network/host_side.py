@@ -48,13 +48,13 @@ class HostSide:
         self.memory.close()
 
     def remove(self) -> None:
-        """Remove the link and the rules, and restore the forwarding setting unless another agent's networks still need
-        it."""
+        """Remove the link and the rules, and restore the forwarding setting unless others need it by now."""
         self.route.run([link_messages.link_delete(name=self._link)])
         self._nft.delete([f"ip {self._table}", f"ip6 {self._table}"])
         firewalls.leave(self._nft, self._link)
         for family, forwarding in (("ip", self._forwarding), ("ip6", self._forwarding6)):
-            forwarding.restore(others=f"table {family} pyswarm_" in self._nft.run(f"list tables {family}"))
+            other_agents = f"table {family} pyswarm_" in self._nft.run(f"list tables {family}")
+            forwarding.restore(others=other_agents or forwarding.needed_by_newer(self.route.links()))
 
     # ------------------------------------------------------------------------------------ the machine
 

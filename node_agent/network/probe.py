@@ -29,6 +29,8 @@ clock."""
 _INTERVAL = 0.2
 """Seconds between requests."""
 _IP_MTU_DISCOVER, _IP_PMTUDISC_DO = 10, 2
+_COMMON_MTUS = (9000, 1500, 1492, 1480, 1460, 1450, 1420, 1400, 1380, 1350, 1300, 1280, 1200, 1000)
+"""Tried on a path that loses large packets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +60,8 @@ class Answers:
     """The shortest round-trip time in seconds, or negative if there was no reply."""
     large: bool = field(default=False)
     """Whether packets of the full MTU got replies too."""
+    mtu: int = 0
+    """The largest MTU that was tried and worked on the path; 0 if none did."""
 
 
 def probe(path: Path, here: Here, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
@@ -127,18 +131,14 @@ def _mac(number: int, kind: int = 0) -> str:
 def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float) -> Mapping[int, Answers]:
     """Send requests and replies until the time is up."""
     found = {peer.number: Answers() for peer in peers}
-    rest = bytes(here.mtu - OVERHEAD - _HEADERS - _HEAD.size)
     end, ask = time.monotonic() + seconds, 0.0
     while (now := time.monotonic()) < end:
         if now >= ask:
             ask = now + _INTERVAL
             for peer in peers:
-                for large in (False, True):
-                    _send(
-                        talk,
-                        _HEAD.pack(_ASK, large, here.number, now) + (rest if large else b""),
-                        peer.number,
-                    )
+                for mtu in _sizes_to_try(here.mtu, found[peer.number]):
+                    head = _HEAD.pack(_ASK, mtu == here.mtu, here.number, now)
+                    _send(talk, head.ljust(mtu - OVERHEAD - _HEADERS, b"\0"), peer.number)
         if not select.select([talk], [], [], min(ask, end) - now if min(ask, end) > now else 0)[0]:
             continue
         data = talk.recv(65536)
@@ -150,7 +150,15 @@ def _talk(talk: socket.socket, here: Here, peers: Sequence[Peer], seconds: float
             delay = time.monotonic() - asked
             answers.delay = delay if answers.delay < 0 else min(delay, answers.delay)
             answers.large = answers.large or bool(large)
+            if len(data) > _HEAD.size:
+                answers.mtu = max(answers.mtu, len(data) + OVERHEAD + _HEADERS)
     return found
+
+
+def _sizes_to_try(link_mtu: int, answers: Answers) -> Sequence[int]:
+    """Return the sizes of the next round's outer packets; 0 stands for the smallest."""
+    narrow = answers.delay >= 0 and not answers.large
+    return (0, link_mtu, *(mtu for mtu in _COMMON_MTUS if narrow and answers.mtu < mtu < link_mtu))
 
 
 def _send(talk: socket.socket, data: bytes, number: int) -> None:

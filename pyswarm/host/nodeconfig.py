@@ -32,6 +32,8 @@ LOCKED_KEYS = Path("manager/keys.locked")
 """Below the state directory: that key and the node's, under the unlock key (autolock)."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
 """Below the state directory: the manager's next start makes a Raft group of itself alone from its data."""
+STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
+"""All that pyswarm creates in the state directory. Anything else there is the user's, and is never deleted."""
 SOCKET_GROUP = "pyswarm"
 """Members of this group may use the local socket."""
 

@@ -12,15 +12,21 @@ from pathlib import Path
 
 from pyswarm.errors import Fatal
 
+_SOURCE = "pyswarm"
+
 
 def mounted(path: Path) -> bool:
-    """Whether a tmpfs is mounted exactly here."""
+    """Return whether a tmpfs is mounted exactly here."""
+    return bool(_sources(path))
+
+
+def _sources(path: Path) -> list[str]:
+    """Return the source names of the tmpfs mounts exactly here, the topmost last."""
     wanted = os.path.realpath(path)
-    for line in Path("/proc/self/mounts").read_text().splitlines():
-        _, where, kind, *_ = line.split(" ")
-        if where.replace("\\040", " ") == wanted and kind == "tmpfs":
-            return True
-    return False
+    mounts = (line.split(" ")[:3] for line in Path("/proc/self/mounts").read_text().splitlines())
+    return [
+        source for source, where, kind in mounts if where.replace("\\040", " ") == wanted and kind == "tmpfs"
+    ]
 
 
 def ensure(path: Path) -> None:
@@ -30,7 +36,7 @@ def ensure(path: Path) -> None:
         return
     options = "mode=0700,nosuid,nodev,size=25%"
     result = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", options, "pyswarm", str(path)],
+        ["mount", "-t", "tmpfs", "-o", options, _SOURCE, str(path)],
         capture_output=True,
         text=True,
         check=False,
@@ -42,10 +48,10 @@ def ensure(path: Path) -> None:
 
 
 def remove(path: Path) -> None:
-    """Unmount it and remove the directory; harmless when it is not there."""
-    while mounted(path):
+    """Unmount pyswarm's tmpfs and remove the directory, if they are there. A tmpfs of the system's stays."""
+    while _sources(path)[-1:] == [_SOURCE]:
         subprocess.run(["umount", "-l", str(path)], capture_output=True, check=True)
-    if path.is_dir() and not any(path.iterdir()):
+    if path.is_dir() and not mounted(path) and not any(path.iterdir()):
         path.rmdir()
 
 

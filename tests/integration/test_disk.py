@@ -33,6 +33,6 @@ def test_a_disk_that_can_is_left_as_it_was(tmp_path: Path) -> None:
 
 
 def test_an_overlay_over_an_overlay_is_refused_before_anything_is_made(overlay: Path) -> None:
-    with pytest.raises(Fatal, match=r"it lies on overlayfs.*--state-dir"):
+    with pytest.raises(Fatal, match=r"it is on overlayfs.*--state-dir"):
         check_layers(overlay / "state")
     assert list(overlay.iterdir()) == []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import closing
@@ -9,6 +10,7 @@ from contextlib import closing
 import pytest
 
 from node_agent.network import link_messages, namespaces, netlink
+from node_agent.network.probe import Peer
 from tests.integration.network_lab import (
     OUTSIDE,
     Lab,
@@ -95,3 +97,19 @@ async def test_networks_and_running_tasks_follow_the_links_mtu(lab: Lab) -> None
     await machine.start()
     await machine.call("apply", tables(net), (), by_id(old, new))
     assert everything_has(1400)
+
+
+async def test_the_probe_measures_the_mtu_of_a_narrow_path() -> None:
+    lab = Lab(2)
+    try:
+        await lab.open()
+        one, two = lab.machines
+        with closing(namespaces.inside(lab.switch, netlink.Socket)) as switch:
+            (port,) = (link for link in switch.links() if link.name == two.name)
+            switch.run([link_messages.link_mtu(port.index, 1280)])
+        seen, _ = await asyncio.gather(
+            one.call("probe", 1, [Peer(2, two.addr)], 4.0), two.call("probe", 2, [Peer(1, one.addr)], 4.0)
+        )
+        assert (seen[2].large, seen[2].mtu) == (False, 1280)
+    finally:
+        lab.close()

@@ -8,10 +8,11 @@ from dataclasses import replace
 
 import pytest
 
+from cli.machine import doctor
 from cli.machine.doctor import of_cluster, ways
 from manager.scheduler.filters import Static, ready
 from node_agent.health import checks, facts, nameservers
-from node_agent.health.facts import Disk, MachineState, Way
+from node_agent.health.facts import Disk, MachineState, Way, _version
 from node_agent.health.store import Store, read
 from pyswarm.objects import Finding, ManagerStatus, Node, NodeDescription, NodeState, NodeStatus
 
@@ -157,3 +158,17 @@ def test_what_only_all_nodes_together_tell() -> None:
     tried = [(way["name"], way["port"]) for way in ways(nodes[2], nodes)]
     assert tried == [("a", 2378), ("a", 2377), ("b", 2378), ("b", 2377)]
     assert list(of_cluster([node("a", "reachable", engine_version="1")])) == []
+
+
+def test_a_report_with_problems_does_not_end_with_good_news() -> None:
+    report = {"m1": [Finding(check="disk", text="full")], "between the nodes": []}
+    lines = list(doctor.format_report(report))
+    assert (lines[0], *lines[-2:]) == ("m1: 1 problem", "between the nodes: no problems", "Found 1 problem.")
+
+
+def test_programs_in_sbin_are_found_for_users_whose_path_lacks_it(tmp_path, monkeypatch) -> None:
+    (tmp_path / "nft").write_text("#!/bin/sh\necho nftables v1.0.6\n")
+    (tmp_path / "nft").chmod(0o755)
+    monkeypatch.setenv("PATH", "/nonexistent")
+    monkeypatch.setattr("node_agent.health.facts._ROOT_ONLY_PATH", str(tmp_path))
+    assert _version("nft") == "1.0.6"

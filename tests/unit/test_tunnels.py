@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from cli.machine.tunnels import judged
+from cli.machine.tunnels import path_findings
 
 WELL = {"delay": 0.0005, "large": True}
 SILENT = {"delay": -1.0, "large": False}
@@ -12,7 +12,7 @@ SILENT = {"delay": -1.0, "large": False}
 
 def told(answers: dict[tuple[str, str], dict[str, object]]) -> list[str]:
     ways = dict.fromkeys(permutations(("m1", "m2", "w1"), 2), WELL)
-    return [each.text.partition(":")[0] for each in judged({**ways, **answers}, 4789)]
+    return [each.text.partition(":")[0] for each in path_findings({**ways, **answers}, 4789)]
 
 
 def test_each_fault_is_told_once() -> None:
@@ -24,5 +24,12 @@ def test_each_fault_is_told_once() -> None:
     narrow = {"delay": 0.0005, "large": False}
     assert told({("m1", "m2"): narrow}) == ["between m1 and m2 small packets pass, and large ones are lost"]
     assert told({("m1", "m2"): {"delay": 0.25, "large": True}}) == [
-        "m1 and m2 are 250 ms apart, there and back"
+        "the round-trip time between m1 and m2 is 250 ms"
     ]
+
+
+def test_the_measured_mtu_is_advised_whichever_node_noticed() -> None:
+    narrow = {"delay": 0.0005, "large": False, "mtu": 1280}
+    (finding,) = path_findings({("m1", "w1"): WELL, ("w1", "m1"): narrow}, 4789)
+    assert "mtu 1280" in finding.remedy
+    assert "driver.mtu=1230" in finding.remedy
