@@ -1,4 +1,4 @@
-"""What `pyswarm doctor --fix` puts right: nothing that could lose data, stop a container or cut a connection."""
+"""The repairs of `pyswarm doctor --fix`. None of them can lose data, stop a container or cut a connection."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 
 def fix_this_machine(state: Path) -> None:
-    """This machine, whether it is a node or not."""
+    """Load kernel modules, install missing packages, and start the daemons if this machine is a node."""
     if os.geteuid() != 0:
-        raise Invalid("putting things right needs root: try again with sudo")
+        raise Invalid("doctor --fix needs root: try again with sudo")
     subprocess.run(["modprobe", "-a", *LINKS, "br_netfilter"], capture_output=True, check=False)
     if names := setup.missing():
         setup.install()
@@ -40,7 +40,7 @@ def fix_this_machine(state: Path) -> None:
 
 
 async def repair_networks(client: Client, nodes: Iterable[Node]) -> None:
-    """The kernel's links, addresses and packet rules of nodes that answer."""
+    """Make each ready node recreate its links, addresses and nftables rules where they are wrong."""
     for node in nodes:
         if node.status.state != NodeState.READY:
             continue
@@ -51,4 +51,4 @@ async def repair_networks(client: Client, nodes: Iterable[Node]) -> None:
             click.echo(f"{name}: {error}")
             continue
         for what in made:
-            click.echo(f"{name}: put right: {what}")
+            click.echo(f"{name}: repaired {what}")

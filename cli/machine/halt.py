@@ -1,6 +1,6 @@
-"""`python -m cli.machine.halt`, before the program is removed: this node's daemons and containers end, all else stays.
+"""Stops this node's daemons and containers before the package is removed: `python -m cli.machine.halt`.
 
-Once the program is back, `pyswarm start` brings the node back too.
+The node's state stays, so `pyswarm start` brings the node back after the package is installed again.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Making a machine a node: what `pyswarm init` does, and `join` in part.
+"""Makes a machine a node: all of `pyswarm init`, and the parts that `join` shares with it.
 
-`init` checks everything before it writes anything; when a later step fails, what was written is taken away
-again, so that a second try starts from nothing. The daemons run under systemd where it runs, else under a
-supervisor of our own.
+`init` checks everything before it writes anything. If a later step fails, it removes what it wrote, so that a second
+attempt starts clean. The daemons run under systemd if that is the init system, otherwise under pyswarm's supervisor.
 """
 
 from __future__ import annotations
@@ -53,7 +52,7 @@ FILES: Mapping[str, str] = {
 LIBRARY = ("libnftables.so.1", "libnftables1")
 
 METRICS_PORT = 9323
-"""Where `dockerd --metrics-addr` is found by custom."""
+"""The customary port of `dockerd --metrics-addr`."""
 DOCKER_PORT = 2376
 
 
@@ -62,7 +61,8 @@ class NodeOptions:
     """The flags that `init` and `join` share."""
 
     advertise_addr: str = ""
-    """IP address or interface, with or without port; "" finds the machine's only one, or the one towards a manager."""
+    """IP address or interface, with or without a port. "" selects the machine's only address, or the one that routes to
+    the manager."""
     listen_addr: str = ""
     """IP address, with or without port; "" is 0.0.0.0."""
     data_path_addr: str = ""
@@ -70,7 +70,7 @@ class NodeOptions:
     state_dir: Path = nodeconfig.STATE_DIR
     run_dir: Path = nodeconfig.RUN_DIR
     ports: Ports = field(default_factory=Ports)
-    """Those that this node listens on as a manager."""
+    """The ports that this node listens on when it is a manager."""
     cgroup_parent: str = "/pyswarm"
     cgroup_driver: CgroupDriver = "auto"
     link_prefix: str = "ps"
@@ -101,9 +101,9 @@ class InitOptions(NodeOptions):
     docker_swarm: bool = False
     """See NodeConfig."""
     restore: Path | None = None
-    """A backup to start the cluster from; its settings are those of the backup."""
+    """A backup to start the cluster from. The cluster's settings then come from the backup."""
     passphrase: str = field(default="", repr=False)
-    """Of an encrypted backup."""
+    """The passphrase of an encrypted backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,16 +114,17 @@ class InitResult:
     address: str
     """host:port to join."""
     unlock_key: str = ""
-    """With autolock."""
+    """Set only with autolock."""
     root_replaced: bool = False
-    """The cluster has a new root CA, since nobody believed the former: all other nodes have to join anew."""
+    """Whether the cluster got a new root CA because the old one was no longer trusted. All other nodes must then join
+    again."""
 
 
 # ---------------------------------------------------------------------------------------------- init
 
 
 def init(options: InitOptions) -> InitResult:
-    """Make this machine the first manager of a new cluster; returns once it is ready for work."""
+    """Make this machine the first manager of a new cluster, and return once it is ready."""
     check_machine()
     if options.force_new_cluster and (options.state_dir / "node.json").exists():
         return _recover(options)
@@ -166,11 +167,11 @@ def _backup(file: Path, passphrase: str) -> Backup:
 
 
 def _recover(options: InitOptions) -> InitResult:
-    """Start this manager as the only one of its cluster, from the data it has: more than half of the managers
-    are lost for good. Services, nodes and secrets stay as they are; the other managers are out."""
+    """Restart this manager as the only one of its cluster, from its own data, after the quorum was lost permanently.
+    Services, nodes and secrets are kept; the other managers are removed."""
     config = nodeconfig.load(options.state_dir)
     if config.role != "manager":
-        raise Conflict("this node is a worker: only a manager has the cluster's data to start it anew from")
+        raise Conflict("this node is a worker: only a manager has the data to restart the cluster from")
     host, _ = split_port(options.advertise_addr)
     if host and address_of(host) != config.advertise_addr:
         raise Invalid(
@@ -186,9 +187,11 @@ def _recover(options: InitOptions) -> InitResult:
 
 
 def bring_back(state: Path) -> bool:
-    """Start this node's daemons where nothing else does: after a reboot without systemd. True when they were
-    not running; returns when they are up, or did not come up in time.
-    False when there is nothing to do, or this user may not."""
+    """Start this node's daemons if nothing else does, as after a reboot without systemd, and wait for them.
+
+    Return True if they had to be started, even if they did not become ready. Return False if there was nothing to do,
+    or the user is not root.
+    """
     try:
         config = nodeconfig.load(state)
     except PyswarmError:
@@ -207,7 +210,7 @@ def bring_back(state: Path) -> bool:
 
 
 def wait_up(config: NodeConfig) -> None:
-    """Until the daemons have begun their work. Raises Unavailable with what keeps them from it."""
+    """Wait until the daemons are serving. Raises Unavailable with the reason if they are not."""
     manages = config.role == "manager"
     sign = config.socket if manages else config.session_file
 
@@ -220,7 +223,7 @@ def wait_up(config: NodeConfig) -> None:
         return
     if (found := nodeconfig.trouble(config)).text:
         raise Unavailable(
-            found.text if found.lasting else f"this node runs, but no manager takes it: {found.text}"
+            found.text if found.lasting else f"this node is running, but no manager accepts it: {found.text}"
         )
     if failure:
         raise Unavailable(
@@ -229,8 +232,8 @@ def wait_up(config: NodeConfig) -> None:
 
 
 def undo(config: NodeConfig, *, remove_all: bool) -> None:
-    """Take away what a failed `init` or `join` made; with `remove_all` the state directory too, which was not
-    there before."""
+    """Remove what a failed `init` or `join` created. With `remove_all`, the state directory goes too, because it did
+    not exist before."""
     with contextlib.suppress(PyswarmError, OSError, subprocess.SubprocessError):
         stop(config)
         leaving.take_down(config, purge=False)
@@ -239,9 +242,10 @@ def undo(config: NodeConfig, *, remove_all: bool) -> None:
 
 
 def check_machine() -> None:
-    """Raise one error that names all that is missing: root, programs, libraries, kernel parts."""
+    """Raise an error unless this runs as root and all required programs and libraries are installed. The error names
+    all that are missing."""
     if os.geteuid() != 0:
-        raise Invalid("this needs root: pyswarm makes namespaces, mounts and containers: try again with sudo")
+        raise Invalid("this needs root, because pyswarm creates namespaces, mounts and containers: use sudo")
     missing = {package: name for name, package in PROGRAMS.items() if shutil.which(name) is None}
     missing |= {package: Path(path).name for path, package in FILES.items() if not Path(path).exists()}
     if not _loads(LIBRARY[0]):
@@ -250,7 +254,7 @@ def check_machine() -> None:
         what = ", ".join(sorted(missing.values()))
         raise Fatal(
             f"not installed: {what}. Install with: apt-get install {' '.join(sorted(missing))} "
-            "(or all that a node needs: `pyswarm setup`)"
+            "(or run `pyswarm setup`, which installs everything that a node needs)"
         )
 
 
@@ -265,7 +269,7 @@ def _loads(library: str) -> bool:
 
 
 def check_unused(state: Path) -> None:
-    """Raise Conflict where this machine is a node already."""
+    """Raise Conflict if this machine is already a node."""
     if (state / "node.json").exists():
         raise Conflict(
             "this node is already part of a swarm: use `pyswarm leave` to leave it and join another one"
@@ -274,7 +278,7 @@ def check_unused(state: Path) -> None:
 
 def _availability(text: str) -> Any:  # Any: checked here, a Literal for the spec
     if text not in ("active", "pause", "drain"):
-        raise Invalid(f"availability {text!r}: it is one of active, pause, drain")
+        raise Invalid(f"availability {text!r} is invalid: use active, pause or drain")
     return text
 
 
@@ -325,7 +329,7 @@ def _config(options: InitOptions) -> NodeConfig:
 
 
 def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports) -> NodeConfig:
-    """A node's settings as far as they are the machine's own: who it is in which cluster is left blank."""
+    """Return the settings that depend only on the machine. The node's and the cluster's ids are left empty."""
     data_path = address_of(options.data_path_addr) if options.data_path_addr else advertise
     return NodeConfig(
         node_id="",
@@ -352,8 +356,8 @@ def node_config(options: NodeOptions, advertise: str, listen: str, ports: Ports)
 
 
 def listening(advertise_port: int, listen_addr: str, ports: Ports) -> tuple[str, Ports]:
-    """The address that a manager is to listen on, and its ports: for joining that of --listen-addr, or else that of
-    --advertise-addr, where either names one. Raises Invalid."""
+    """Return a manager's listen address and ports. The join port comes from --listen-addr, or else from
+    --advertise-addr, if either has one. Raises Invalid."""
     listen, port = split_port(listen_addr)
     ports = replace(ports, join=port or advertise_port or ports.join)
     numbers = [ports.join, ports.api, ports.etcd_client, ports.etcd_peer]
@@ -363,7 +367,7 @@ def listening(advertise_port: int, listen_addr: str, ports: Ports) -> tuple[str,
 
 
 def split_port(text: str) -> tuple[str, int]:
-    """`10.0.0.1:2377` -> ("10.0.0.1", 2377); the port is 0 where none is said."""
+    """Split `10.0.0.1:2377` into ("10.0.0.1", 2377). The port is 0 if the text has none."""
     if text.startswith("["):
         host, _, rest = text[1:].partition("]")
         return host, _port(rest.removeprefix(":"), text)
@@ -382,7 +386,7 @@ def _port(port: str, text: str) -> int:
 
 
 def listener(text: str, default: int) -> str:
-    """An address to listen on as it is kept, with a port where none is said; "" for none. Raises Invalid."""
+    """Return a listen address as `host:port`, with the default port if it has none; "" stays "". Raises Invalid."""
     if not text:
         return ""
     host, port = split_port(text)
@@ -390,24 +394,26 @@ def listener(text: str, default: int) -> str:
 
 
 def address_of(text: str) -> str:
-    """An IPv4 address as it is, or the only one of the interface of that name."""
+    """Return the given IPv4 address, or the only address of the interface with that name. Raises Invalid."""
     with contextlib.suppress(ValueError):
         address = ipaddress.ip_address(text)
         if address.version != 4:
-            raise Invalid(f"{text}: nodes reach each other over IPv4 alone: name an IPv4 address")
+            raise Invalid(f"{text}: nodes reach each other only over IPv4: specify an IPv4 address")
         if address.is_unspecified or address.is_multicast:
-            raise Invalid(f"{text} is not an address that others could reach: name one of this machine")
+            raise Invalid(
+                f"{text} is not an address that other nodes can reach: specify one of this machine's"
+            )
         return str(address)
     found = interface_addresses().get(text)
     if not found:
         raise Invalid(f"{text!r} is neither an IP address nor an interface of this machine that has one")
     if len(found) > 1:
-        raise Invalid(f"interface {text} has several addresses ({', '.join(found)}): name one of them")
+        raise Invalid(f"interface {text} has several addresses ({', '.join(found)}): specify one of them")
     return found[0]
 
 
 def interface_addresses() -> dict[str, list[str]]:
-    """Global IPv4 addresses by interface, from `ip -j`; bridges and tunnels of container engines left out."""
+    """Return the global IPv4 addresses by interface, without the bridges and tunnels of container engines."""
     result = subprocess.run(
         ["ip", "-j", "-4", "addr", "show", "up"], capture_output=True, text=True, check=True
     )
@@ -424,8 +430,7 @@ def interface_addresses() -> dict[str, list[str]]:
 
 
 def address_towards(host: str, port: int) -> str:
-    """The address that this machine shows to a peer: the one that the route to it starts from. Raises
-    Unavailable when there is no route, or no such host."""
+    """Return the source address of the route to a peer. Raises Unavailable if there is no route or no such host."""
     try:
         family, kind, _, _, target = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)[0]
         with socket.socket(family, kind) as probe:
@@ -438,8 +443,8 @@ def address_towards(host: str, port: int) -> str:
 
 
 def default_address() -> str:
-    """The machine's only address. Raises Invalid when there are several, as Swarm does; a machine with none
-    gets the loopback address, so that a single node works offline."""
+    """Return the machine's only address. Raises Invalid if there are several, as Swarm does. A machine without one gets
+    the loopback address, so that a single node works offline."""
     found = [
         address
         for addresses in interface_addresses().values()
@@ -455,7 +460,7 @@ def default_address() -> str:
 
 
 def check_ports(config: NodeConfig) -> None:
-    """That a manager's ports are free. Raises Conflict, or Invalid for an address that is not this machine's."""
+    """Raise Conflict if a manager's port is in use, or Invalid if a listen address is not this machine's."""
     ports = config.ports
     listening = dict.fromkeys((config.listen_addr, "127.0.0.1"))
     taken = [
@@ -475,7 +480,8 @@ def check_ports(config: NodeConfig) -> None:
 
 
 def _taken(address: str, port: int, flag: str) -> bool:
-    """Whether another program listens there. Raises Invalid, naming the flag, where this machine cannot."""
+    """Return whether another program listens there. Raises Invalid, naming `flag`, if the address is not this
+    machine's."""
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

@@ -1,22 +1,22 @@
 #!/usr/bin/env bash
 # Installs the Debian or Ubuntu packages that a pyswarm node needs; `--dev` adds what tests and examples use.
-# Does nothing (and asks no mirror) when all are there; `--missing` only names those that are not, `--list` the node's.
+# Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
     golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools)
-# Debian 12's buildah is the last one that makes images without it.
+# Every buildah after Debian 12's needs netavark to build images.
 grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || packages+=(netavark)
 if [ "${1:-}" = --list ]; then
     printf '%s\n' "${packages[@]}"
     exit
 fi
-# Encrypted networks: the kernel's WireGuard, or else this one (1 MB).
+# Encrypted networks need WireGuard: in the kernel, or else wireguard-go (1 MB).
 [ -e /sys/module/wireguard ] || modprobe --dry-run --quiet wireguard 2>/dev/null || packages+=(wireguard-go)
 examples=(debootstrap curl)
 # Docker's libraries for node are tested with whatever npm there is.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
 dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime git make openssh-server postgresql prometheus redis-server restic systemd)
-# Ubuntu has Chromium as a snap alone.
+# Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 case "${1:-}" in
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
@@ -40,7 +40,7 @@ if [ "$(id -u)" != 0 ]; then
     exit 1
 fi
 echo "installing ${missing[*]}"
-# A package that starts a service of its own at once would take etcd's and the registry's ports.
+# Keep the new packages from starting their services, which would take etcd's and the registry's ports.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e $policy ]; then
     printf '#!/bin/sh\nexit 101\n' > $policy && chmod +x $policy

@@ -1,9 +1,9 @@
-"""Joining a cluster: trust by the token's digest, a certificate for a key made here, an agent, perhaps a manager.
+"""Joins a cluster: verifies its CA, gets a certificate for a locally generated key, and starts the daemons.
 
-The token says which CA to trust before anything secret is sent: the manager's own certificate only serves to
-ask for the CA's, and that must have the digest in the token. Everything is written after the manager agreed;
-what was written is taken away again when the agent does not start. A manager goes on by itself from there: it
-is a learner in Raft first and a voter once it has caught up, and opens its socket then.
+The token identifies the CA to trust before any secret is sent. The manager's own certificate is used only to fetch the
+CA's, which must match the digest in the token. Nothing is written until the manager has agreed, and it is all removed
+again if the agent does not start. A manager then continues by itself: it joins Raft as a learner, becomes a voter once
+it has caught up, and then opens its socket.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS, Stub, channel
 
 TIMEOUT = 20.0
-"""Seconds for each answer of the manager, and for managers that are just changing their leader."""
+"""Seconds to wait for each answer of the manager, and for a leader election to finish."""
 RETRY = 0.5
 REGISTER_TIMEOUT = 60.0
-"""Seconds that the agent has to register, once it was started."""
+"""Seconds that the agent may be idle without having registered."""
 MANAGER_TIMEOUT = 180.0
-"""Seconds that a new manager has to become one of the voters."""
+"""Seconds that a new manager may be idle without having become a voter."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,12 +40,12 @@ class JoinOptions(initializing.NodeOptions):
 
     token: str
     remote: str
-    """host:port of a manager's join listener; the port is 2377 where none is said."""
+    """host:port of a manager's join listener. The default port is 2377."""
 
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """What the manager answered, and the key that it signed."""
+    """The manager's answer, with the CA certificate and the private key that the new certificate is for."""
 
     answer: IssueResponse
     ca: str
@@ -53,16 +53,15 @@ class Admission:
 
 
 def join(options: JoinOptions) -> NodeConfig:
-    """Make this machine a node of the cluster, of the role that the token gives; returns its settings. Raises
-    Conflict when it is a node already, PermissionDenied for a token or CA that is not right, Unavailable when no
-    manager answers."""
+    """Make this machine a node with the role that the token grants, and return its settings. Raises Conflict if it is
+    already a node, PermissionDenied for a wrong token or CA, and Unavailable if no manager answers."""
     initializing.check_unused(options.state_dir)
     initializing.check_machine()
     disk.check_state_directory(options.state_dir)
     token = pki.parse_token(options.token)
     host, port = initializing.split_port(options.remote)
     if not host:
-        raise Invalid(f"invalid address {options.remote!r}: write HOST:2377, where a manager listens")
+        raise Invalid(f"invalid address {options.remote!r}: use a manager's address, as HOST:2377")
     port = port or 2377
     own, own_port = initializing.split_port(options.advertise_addr)
     advertise = initializing.address_of(own) if own else initializing.address_towards(host, port)
@@ -93,7 +92,7 @@ def join(options: JoinOptions) -> NodeConfig:
 
 
 def _wait_manages(config: NodeConfig) -> None:
-    """Until this manager is one of the voters. It may be one at any moment, so that nothing is taken back here."""
+    """Wait until this manager is a voter. A failure undoes nothing, because it may still become one at any moment."""
     if failure := daemons.wait_until(config, config.socket.exists, MANAGER_TIMEOUT):
         raise Unavailable(
             f"this node has joined, but its manager has not become a voting member ({failure}). "
@@ -103,7 +102,7 @@ def _wait_manages(config: NodeConfig) -> None:
 
 
 def _wait_registered(config: NodeConfig) -> None:
-    """Until the agent has a session with a manager."""
+    """Wait until the agent has a session with a manager."""
     if failure := daemons.wait_until(config, config.session_file.exists, REGISTER_TIMEOUT):
         raise Unavailable(
             f"the agent has not registered with a manager ({failure}), so this machine has not joined. "
@@ -131,14 +130,14 @@ async def _admitted(
         answer = await _let_in(target, ca.encode(), request)
     except Untrusted:
         raise PermissionDenied(
-            f"who answers at {host}:{port} cannot show a certificate of the cluster's CA: wrong address, or someone in "
-            "between. The token was not sent"
+            f"the server at {host}:{port} has no certificate from the cluster's CA: the address is wrong, or the "
+            "connection is being intercepted. The token was not sent"
         ) from None
     return Admission(answer, ca, key)
 
 
 async def _etcd_version() -> str:
-    """Of the installed etcd; "" without one that would do, which a worker does not need."""
+    """Return the version of the installed etcd; "" if there is no usable one, which is fine for a worker."""
     try:
         return shown((await find_etcd())[1])
     except Fatal:
@@ -146,8 +145,8 @@ async def _etcd_version() -> str:
 
 
 async def _let_in(target: str, ca: bytes, request: IssueRequest) -> IssueResponse:
-    """The manager's answer. Asked again while the managers have no leader, or lost it before it answered: the request
-    names the node, which is let in once, however often it asks."""
+    """Request the node's certificate, retrying while the managers have no leader or lose it. Retrying is safe: the
+    request names the node, which is admitted only once."""
     deadline = time.monotonic() + TIMEOUT
     while True:
         try:
@@ -161,7 +160,7 @@ async def _let_in(target: str, ca: bytes, request: IssueRequest) -> IssueRespons
 
 
 def _certificate_of(host: str, port: int) -> str:
-    """The certificate that the listener shows, trusted for nothing yet."""
+    """Return the listener's certificate, which is not trusted yet."""
     try:
         return ssl.get_server_certificate((host, port), timeout=TIMEOUT)
     except OSError as error:
@@ -173,7 +172,7 @@ def _certificate_of(host: str, port: int) -> str:
 async def _ask(
     target: str, ca: bytes, method: str, request: object, *, wait: bool = True
 ) -> RootCAResponse | IssueResponse:
-    """`wait` for the connection to come up, where it is not known that it will not."""
+    """Make one call. With `wait`, wait for the connection instead of failing immediately."""
     opened = channel(target, tls=TLS(ca=ca))
     try:
         return await Stub(opened, TIMEOUT).unary(method, request, wait=wait)

@@ -1,8 +1,8 @@
-"""A cluster of many machines on one: every machine is a network namespace with its own address, name and files.
+"""A lab: a cluster on one host, in which each machine is a network namespace with its own address, name and files.
 
-The machines hang on one bridge. Each has a namespace for its network and one for its host name, entered with
-nsenter (`ip netns exec` would mount /sys anew and hide the cgroups), and a state directory, run directory, cgroup
-parent and link prefix of its own. Everything is named after the lab, and all of it lies below one directory:
+The machines are attached to one bridge. Each has a network namespace and a UTS namespace, which are entered with
+nsenter (`ip netns exec` would remount /sys and hide the cgroups), and a state directory, run directory, cgroup
+parent and link prefix of its own. Everything is named after the lab, and is kept in one directory:
 
 <directory>/lab.json              the lab's settings
 <directory>/<machine>/net, uts    the namespaces
@@ -33,12 +33,12 @@ from pyswarm.host import supervisor
 DIRECTORY = Path("/var/lib/pyswarm-lab")
 DEFAULT_NAME = "lab"
 DEFAULT_SUBNET = "198.18.97.0/24"
-"""Of the range that RFC 2544 keeps for test networks, so that it is in nobody's way."""
+"""In the range that RFC 2544 reserves for test networks, so that it conflicts with nothing."""
 DIE_TIMEOUT = 20.0
-"""Seconds that killed processes have to be gone."""
+"""Seconds that killed processes have to exit."""
 MOST_MACHINES = 100
 _NAME = re.compile(r"[a-z][a-z0-9]{0,6}\Z")
-"""Links are called after it, and their names have 15 characters at most."""
+"""A lab's name. It is short because links are named after it, and link names have at most 15 characters."""
 _CGROUPS = Path("/sys/fs/cgroup")
 _FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 _PROGRAMS: Mapping[str, str] = {
@@ -58,7 +58,7 @@ class Machine:
     """`m1`, `m2`: joins as a manager; `w1`, `w2`: as a worker."""
     address: str
     link: str
-    """The bridge's end of its cable."""
+    """The name of the bridge's end of its veth."""
     directory: Path
     private_dirs: Sequence[str] = ()
     """Directories of which it has its own copy. With any, it has its own mount namespace."""
@@ -87,7 +87,7 @@ class Machine:
 
     @property
     def environment(self) -> dict[str, str]:
-        """What every program on this machine gets; `environment.json` beside its namespaces adds to it."""
+        """The environment of every program on this machine. `environment.json` in its directory adds to it."""
         here = {"PYSWARM_STATE_DIR": str(self.state), "PYSWARM_RUN_DIR": str(self.run)}
         with contextlib.suppress(FileNotFoundError):
             here |= json.loads((self.directory / "environment.json").read_text())
@@ -95,15 +95,17 @@ class Machine:
 
     @property
     def python(self) -> str:
-        """The interpreter of its pyswarm: that of its own environment, `env` beside its namespaces, if it has one."""
+        """The interpreter that runs its pyswarm: that of the virtual environment `env` in its directory, if there is
+        one."""
         own = self.directory / "env/bin/python"
         return str(own) if own.exists() else sys.executable
 
     def argv(self, command: Sequence[str]) -> list[str]:
-        """`command` as it has to be called to run on this machine; `pyswarm` is this very program, or its own."""
+        """Return the command line that runs `command` on this machine. `pyswarm` stands for the machine's own
+        installation, or else this one."""
         program, *arguments = command
         if program == "pyswarm":
-            # Its first name: a machine may be given the code of any release (`environment`).
+            # The module's name in 0.1.0, because a machine may run any release (see `environment`).
             arguments = ["-m", "pyswarm.cli.main", *arguments]
             program = self.python
         inside = [f"--net={self.directory / 'net'}", f"--uts={self.directory / 'uts'}"]
@@ -114,7 +116,7 @@ class Machine:
         return ["sh", "-c", f'exec {enter} "$PWD" "$@"', "sh", program, *arguments]
 
     def exec(self, *command: str, timeout: float | None = 240.0) -> subprocess.CompletedProcess[str]:
-        """Run a command on this machine; its output as text, whether it failed or not."""
+        """Run a command on this machine and return its result, whether it failed or not."""
         return subprocess.run(
             self.argv(command),
             env=self.environment,
@@ -126,7 +128,7 @@ class Machine:
         )
 
     def pyswarm(self, *arguments: str, timeout: float | None = 240.0) -> str:
-        """Run `pyswarm ARGUMENTS` here; its output. Raises Fatal with its own words when it fails."""
+        """Run `pyswarm ARGUMENTS` on this machine and return its output. Raises Fatal with its error if it fails."""
         result = self.exec("pyswarm", *arguments, timeout=timeout)
         if result.returncode:
             words = (result.stderr.strip() or result.stdout.strip()).removeprefix("Error: ")
@@ -136,7 +138,7 @@ class Machine:
     # ------------------------------------------------------------------------------ what runs on it
 
     def processes(self) -> list[int]:
-        """Every process of this machine: in its namespaces, or in the cgroups of its containers."""
+        """Return the pids in this machine's namespaces and in its containers' cgroups."""
         mine = {path.stat().st_ino for path in self._namespaces()}
         found = {pid for pid in _pids() if mine & _namespaces_of(pid)}
         for group in self.cgroups():
@@ -145,7 +147,7 @@ class Machine:
         return sorted(found - {os.getpid(), 0})
 
     def cgroups(self) -> list[Path]:
-        """The directories of its containers' cgroups, the deepest first."""
+        """Return the directories of its containers' cgroups, the deepest first."""
         parent = self.cgroup.strip("/")
         roots = [_CGROUPS / parent, *_CGROUPS.glob(f"*/{parent}")]
         found = [path for root in roots if root.is_dir() for path in (root, *_directories(root))]
@@ -156,7 +158,7 @@ class Machine:
 
     @property
     def connected(self) -> bool:
-        """Whether its cable is plugged in."""
+        """Whether its link to the bridge is up."""
         try:
             flags = int(Path(f"/sys/class/net/{self.link}/flags").read_text(), 16)
         except OSError:
@@ -164,18 +166,18 @@ class Machine:
         return bool(flags & 1)
 
     def daemons(self) -> list[str]:
-        """Those of its daemons that run."""
+        """Return the names of its running daemons."""
         names = ("supervisor", "manager", "agent")
         return [name for name in names if supervisor.holder(self.run / f"{name}.lock")]
 
     def kill(self) -> None:
-        """The machine is gone, as after a power cut: its cable first, so that nobody hears of its end."""
+        """Simulate a power cut. The link goes down first, so that other machines see no connection close."""
         _call("ip", "link", "set", self.link, "down")
         self.end_processes()
 
     def end_processes(self) -> None:
-        """kill -9 until none is left: they start each other again. None twice, since one that has just started
-        another one and ended may be all that a look saw."""
+        """Send SIGKILL until no process is left; the daemons restart each other. Two scans in a row must find none,
+        because one scan can miss a process that was started while it ran."""
         deadline = time.monotonic() + DIE_TIMEOUT
         quiet = 0
         while quiet < 2:
@@ -184,15 +186,15 @@ class Machine:
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-            for group in self.cgroups() if pids else ():  # what is frozen does not die
+            for group in self.cgroups() if pids else ():  # frozen processes do not die
                 if (state := group / "freezer.state").exists():
                     state.write_text("THAWED")
             if time.monotonic() > deadline:
-                raise Unavailable(f"{self.name}: processes {pids} do not end")
+                raise Unavailable(f"{self.name}: processes {pids} do not exit")
             time.sleep(0.01)
 
     def clear(self) -> None:
-        """What a reboot loses: mounts, the run directory, cgroups, all links but the cable's end. A disk that is
+        """Remove what a reboot loses: mounts, the run directory, cgroups, and all links except eth0. A disk that is
         mounted at the state directory stays."""
         unmount_below(self.state, itself=False)
         unmount_below(self.run)
@@ -206,9 +208,9 @@ class Machine:
         _call(*self.argv(["nft", "flush", "ruleset"]))
 
     def start(self) -> None:
-        """The machine boots after `kill`: it has its disk and nothing else."""
+        """Boot the machine after `kill`, with only its disk's contents left."""
         if self.daemons():
-            raise Conflict(f"machine {self.name} runs already")
+            raise Conflict(f"machine {self.name} is already running")
         self.clear()
         _call("ip", "link", "set", self.link, "up")
         if not (self.state / "node.json").exists():
@@ -231,7 +233,7 @@ daemons.start(config)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lab:
-    """A lab that exists. `Lab.up` makes one, `Lab.load` finds it again."""
+    """An existing lab. `Lab.up` creates one, and `Lab.load` finds it again."""
 
     name: str
     directory: Path
@@ -278,7 +280,7 @@ class Lab:
         )
 
     def machine(self, which: str) -> Machine:
-        """By its name, or by its number in the order of `lab ls`. NotFound names those that there are."""
+        """Return a machine by name, address or position in `lab ls`. Raises NotFound, listing the machines."""
         for number, machine in enumerate(self.machines):
             if which in (machine.name, str(number + 1), machine.address):
                 return machine
@@ -289,13 +291,13 @@ class Lab:
 
     @classmethod
     def load(cls, name: str, directory: Path | None = None) -> Lab:
-        """The lab called `name`. NotFound when there is none."""
+        """Return the lab with this name. Raises NotFound."""
         _check_name(name)
         directory = _place(name, directory)
         try:
             raw = json.loads((directory / "lab.json").read_text())
         except FileNotFoundError:
-            raise NotFound(f"no such lab: {name}: make one with `pyswarm lab up`") from None
+            raise NotFound(f"no such lab: {name}: create one with `pyswarm lab up`") from None
         return cls(directory=directory, **raw)
 
     @classmethod
@@ -312,15 +314,15 @@ class Lab:
         init_flags: Sequence[str] = (),
         private_dirs: Sequence[str] = (),
     ) -> Lab:
-        """Make the machines, start a cluster on the first and let the others join. Whatever fails takes the
-        lab down again. Without `join`, the machines are bare. `init_flags` are more flags of `pyswarm init`."""
+        """Create the machines, start a cluster on the first, and join the others. Any failure removes the lab again.
+        Without `join`, no cluster is formed. `init_flags` are additional flags for `pyswarm init`."""
         _check_name(name)
         _check_machine()
         _check_sizes(managers, workers, subnet)
         directory = _place(name, directory)
         private_dirs = _checked_private_dirs(private_dirs, directory)
         if (directory / "lab.json").exists():
-            raise Conflict(f"lab {name} is up already: `pyswarm lab down` first")
+            raise Conflict(f"lab {name} is already up: run `pyswarm lab down` first")
         lab = cls(
             name=name,
             directory=directory,
@@ -416,7 +418,7 @@ class Lab:
         )
 
     def init(self, *flags: str) -> None:
-        """`pyswarm init` on the first machine."""
+        """Run `pyswarm init` on the first machine."""
         self.machines[0].pyswarm(*self.init_arguments(), *flags, timeout=None)
 
     def init_arguments(self) -> list[str]:
@@ -425,18 +427,18 @@ class Lab:
         return ["init", "--advertise-addr", first.address, *self._flags(first)]
 
     def join_all(self) -> None:
-        """The other machines join: managers one after the other (Raft takes one at a time), workers at once."""
+        """Join the other machines: managers one at a time, as Raft requires, and workers concurrently."""
         for machine in self.machines[1 : self.managers]:
             self.join(machine)
         with ThreadPoolExecutor(max_workers=8) as pool:
             list(pool.map(self.join, self.machines[self.managers :]))
 
     def join(self, machine: Machine) -> None:
-        """`pyswarm join` on one machine, with the token of its role."""
+        """Run `pyswarm join` on one machine, with the token for its role."""
         machine.pyswarm("join", *self.join_arguments(machine), timeout=None)
 
     def join_arguments(self, machine: Machine, token: str = "") -> list[str]:
-        """What `pyswarm join` is to be called with there."""
+        """Return the arguments of `pyswarm join` for a machine."""
         first = self.machines[0]
         token = token or first.pyswarm("join-token", "-q", machine.role).strip()
         return [
@@ -452,7 +454,7 @@ class Lab:
         return ["--cgroup-parent", machine.cgroup, "--link-prefix", machine.link.replace("-", "")]
 
     def down(self) -> None:
-        """Take everything away: processes, mounts, namespaces, links, tables, cgroups, files."""
+        """Remove the lab: processes, mounts, namespaces, links, tables, cgroups and files."""
         with ThreadPoolExecutor(max_workers=8) as pool:
             list(pool.map(Machine.end_processes, self.machines))
         unmount_below(self.directory)
@@ -477,14 +479,14 @@ class Lab:
     # ------------------------------------------------------------------------------ faults
 
     def partition(self, one: Machine, other: Machine, *, one_way: bool = False) -> None:
-        """Nothing passes between the two any more; with `one_way` only what `one` sends is lost."""
+        """Drop all packets between two machines; with `one_way`, only those that `one` sends."""
         self._cut(one, other, hears=one_way)
         if not one_way:
             self._cut(other, one, hears=False)
 
     def _cut(self, here: Machine, there: Machine, *, hears: bool) -> None:
-        """Drop what `here` sends to `there`, and what comes from there unless `here` still hears it. The rules
-        come before all others, and see what is forwarded too."""
+        """Drop the packets that `here` sends to `there`, and unless `hears`, those that it receives from it. The rules
+        run before all others, and also see forwarded packets."""
         out = f"add rule inet {self.table} out ip daddr {there.address} drop"
         arriving = f"add rule inet {self.table} arriving ip saddr {there.address} drop"
         script = [
@@ -497,12 +499,12 @@ class Lab:
         _call(*here.argv(["nft", "; ".join(script)]))
 
     def heal(self) -> None:
-        """All partitions end. Machines that were killed stay dead: `Machine.start` boots them."""
+        """Remove all partitions. Killed machines stay down until `Machine.start` boots them."""
         for machine in self.machines:
             _try(*machine.argv(["nft", "delete", "table", "inet", self.table]))
 
     def cuts(self, machine: Machine) -> list[str]:
-        """Names of the machines that this one cannot send to."""
+        """Return the names of the machines that this one cannot send to."""
         result = machine.exec("nft", "-j", "list", "chain", "inet", self.table, "out")
         return [other.name for other in self.machines if f'"{other.address}"' in result.stdout]
 
@@ -511,7 +513,7 @@ class Lab:
 
 
 def _place(name: str, directory: Path | None) -> Path:
-    """Where a lab's files are, named in full: its daemons run in another directory than whoever starts them."""
+    """Return the lab's directory as an absolute path, because its daemons have another working directory."""
     return (directory or DIRECTORY / name).absolute()
 
 
@@ -522,9 +524,7 @@ def _check_name(name: str) -> None:
 
 def _check_machine() -> None:
     if os.geteuid() != 0:
-        raise Invalid(
-            "this needs root: a lab is made of namespaces, mounts and containers: try again with sudo"
-        )
+        raise Invalid("this needs root, because a lab is made of namespaces, mounts and containers: use sudo")
     for program, package in _PROGRAMS.items():
         if shutil.which(program) is None:
             raise MissingProgram(program, package, "the lab's machines are made with it")
@@ -557,7 +557,7 @@ def _check_sizes(managers: int, workers: int, subnet: str) -> None:
 
 
 def _call(*command: str) -> str:
-    """Run a program; its output. Raises Fatal with its words when it fails."""
+    """Run a program and return its output. Raises Fatal with its error if it fails."""
     result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     if result.returncode:
         raise Fatal(f"{' '.join(command)}: {result.stderr.strip() or result.stdout.strip()}")
@@ -598,7 +598,7 @@ def _links(machine: Machine) -> list[str]:
 
 
 def unmount_below(directory: Path, *, itself: bool = True) -> None:
-    """Unmount all that is mounted below a directory, and on it unless `itself` is false, the last first."""
+    """Unmount everything below a directory, the newest mount first, and with `itself` also a mount on it."""
     mark = str(directory)
     while True:
         points = [line.split(" ")[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
@@ -610,7 +610,7 @@ def unmount_below(directory: Path, *, itself: bool = True) -> None:
 
 
 def _remove_cgroup(group: Path) -> None:
-    """Processes that were just killed may hold it for a moment."""
+    """Remove a cgroup, retrying while processes that were just killed still hold it."""
     deadline = time.monotonic() + DIE_TIMEOUT
     while group.is_dir():
         try:

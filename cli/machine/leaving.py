@@ -1,9 +1,9 @@
-"""Leaving a cluster: what `pyswarm leave` does, so that neither the node nor the cluster keeps anything of the other.
+"""`pyswarm leave`: takes a node out of its cluster and removes the cluster's state from the machine.
 
-A worker ends its containers and tells a manager, so that the node is Down at once. A manager leaves with --force
-alone: it has itself demoted before, which takes its member out of Raft and leaves the others a healthy quorum. Where
-that cannot be, because it is the last one, or the others have no quorum or would have none, it goes all the same,
-and says what is left behind.
+A worker stops its containers and notifies a manager, so that it is marked Down immediately. A manager leaves only with
+--force. It first demotes itself, which removes its Raft member and leaves the others a healthy quorum. If that is
+impossible, because it is the last manager or the others lack a quorum, it leaves anyway and reports what remains to be
+cleaned up.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.transport.leader_search import LeaderSearch
 
 DEMOTE_TIMEOUT = 60.0
-"""Seconds for a manager that leaves to be taken out of Raft and to become a worker."""
+"""Seconds that a leaving manager may be idle without having become a worker."""
 TELL_TIMEOUT = 5.0
-"""Seconds that each manager has to hear that this node has left."""
+"""Seconds that each manager has to acknowledge that this node has left."""
 KEPT = ("volumes", "images", "images-conf")
-"""What stays of the agent's state when a node leaves: data that people may want again."""
+"""The parts of the agent's state that stay when a node leaves, because the user may want them again."""
 
 
 def leave(
@@ -39,11 +39,11 @@ def leave(
     purge: bool = False,
     announce: Callable[[Sequence[str]], object] = list,
 ) -> Sequence[str]:
-    """Take this node out of its cluster: daemons ended, containers and networks gone, its identity deleted. Returns
-    what the cluster could not be told, as sentences for people.
+    """Take this node out of its cluster: stop the daemons, remove containers and networks, and delete its identity.
+    Return messages for the user about what the cluster could not be notified of.
 
-    Volumes and images stay below the state directory, unless `purge`. Raises Conflict on a manager without `force`.
-    `announce` gets a warning for each volume that `purge` deletes before anything changes, and may raise to cancel.
+    Volumes and images stay in the state directory, unless `purge`. Raises Conflict on a manager without `force`. Before
+    anything changes, `announce` gets a warning for each volume that `purge` deletes; it may raise to cancel.
     """
     doomed = _volume_warnings(state) if purge else ()
     try:
@@ -90,7 +90,7 @@ def _volume_warnings(state: Path) -> list[str]:
 
 
 def _recovered(state: Path, run: Path) -> NodeConfig:
-    """The settings of a node whose file is damaged, as far as they are known."""
+    """Return and save what is known of the settings of a node whose settings file is damaged."""
     config = nodeconfig.recovered(run) or NodeConfig(
         node_id="unknown",
         cluster_id="unknown",
@@ -107,7 +107,7 @@ def _recovered(state: Path, run: Path) -> NodeConfig:
 
 
 async def _why_not(config: NodeConfig) -> str:
-    """Why a manager does not just leave, in Swarm's manner."""
+    """Return the error for a manager that leaves without --force, modelled on Swarm's."""
     from pyswarm.client import Client
     from pyswarm.objects import Node
 
@@ -117,14 +117,11 @@ async def _why_not(config: NodeConfig) -> str:
             own = await client.get(Node, "self")
             managers = [n for n in await client.nodes() if n.manager_status and n.manager_status.raft_id]
     except PyswarmError:
-        return (
-            text
-            + "The managers cannot be asked whether it can be spared: use `--force` to leave all the same"
-        )
+        return text + "The managers cannot be reached to check the quorum: use `--force` to leave anyway"
     staying = [n for n in managers if n.id != own.id]
     if not staying:
         return text + (
-            "Removing the last manager erases all current state of the swarm. Use `--force` to leave all the same"
+            "Removing the last manager erases all current state of the swarm. Use `--force` to leave anyway"
         )
     text += f"Removing it leaves {len(staying)} managers out of {len(managers)}. "
     lost = [n for n in staying if n.manager_status and n.manager_status.reachability != "reachable"]
@@ -132,13 +129,13 @@ async def _why_not(config: NodeConfig) -> str:
         names = ", ".join(sorted(n.description.hostname or n.id for n in lost))
         return text + (
             f"The managers would have no quorum ({names} cannot be reached): bring those back, or demote them, first. "
-            "`--force` leaves all the same, and the swarm inaccessible"
+            "`--force` leaves anyway, and makes the swarm inaccessible"
         )
     return text + "Demote it first (`pyswarm node demote self`), or use `--force`, which does so"
 
 
 def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:
-    """Have this manager demoted, and wait until it is a worker, where there are others who can do without it."""
+    """Demote this manager and wait until it is a worker, if other managers can take over. Failures go to `untold`."""
     if all(address == config.api_address for address in config.managers):
         return config
     try:
@@ -150,7 +147,7 @@ def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:
             raise Unavailable(f"this manager was not demoted: {failure}")
     except PyswarmError as error:
         untold.append(
-            f"the others still count this node as a manager ({error}): on one of them, run "
+            f"the other managers still count this node as a manager ({error}): on one of them, run "
             f"`pyswarm node demote {config.node_id}` and `pyswarm node rm {config.node_id}`"
         )
         return config
@@ -158,7 +155,7 @@ def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:
 
 
 async def _demote_self(config: NodeConfig) -> bool:
-    """False for the last manager."""
+    """Request this node's demotion. Return False if it is the last manager."""
     from pyswarm.client import Client
     from pyswarm.objects import Node
 
@@ -176,7 +173,7 @@ async def _demote_self(config: NodeConfig) -> bool:
 
 
 async def _tell(config: NodeConfig) -> bool:
-    """Have the managers know that this node is gone. False where none of them takes it."""
+    """Notify the managers that this node has left. Return whether one accepted that and this node is a worker."""
     from pyswarm.api import Empty
     from pyswarm.transport.rpc import TLS, Stub, channel
 
@@ -199,7 +196,7 @@ async def _tell(config: NodeConfig) -> bool:
 
 
 def take_down(config: NodeConfig, *, purge: bool) -> None:
-    """End this node's containers and take away its networks, and with `purge` its volumes and images."""
+    """Remove this node's containers and networks, and with `purge` its volumes and images."""
     flags = ["--leave", *(["--purge"] if purge else [])]
     command = [sys.executable, "-m", "node_agent.main", config.state_dir, *flags]
     result = subprocess.run(command, capture_output=True, text=True, check=False, cwd="/")

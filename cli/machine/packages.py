@@ -1,4 +1,4 @@
-"""The packages of an upgrade: which files they are, which version they bring, and which node can take which."""
+"""Resolves the arguments of `pyswarm upgrade` to package files and their version."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ _WHEEL = re.compile(r"pyswarm-(?P<version>[^-]+)-.*\.whl")
 
 @dataclass(frozen=True, slots=True)
 class Packages:
-    """What one upgrade installs: Debian packages for one or more distributions, or a wheel and, beside it, those that
-    it newly needs."""
+    """The files of one upgrade: Debian packages for one or more distributions, or pyswarm's wheel with wheels of its
+    dependencies."""
 
     version: str
     files: tuple[Path, ...]
 
 
 def chosen(what: Sequence[str], scratch: Path) -> Packages:
-    """The packages that the words on the command line stand for: files, one version that an index has, or, without
-    any, what this machine has itself."""
+    """Return the packages that the arguments stand for: files, one version to download, or (without arguments) the
+    version that is installed on this machine."""
     if not what:
         here = packing.installed()
         try:
@@ -40,21 +40,17 @@ def chosen(what: Sequence[str], scratch: Path) -> Packages:
     files = tuple(map(Path, what))
     for file in files:
         if not file.is_file():
-            raise NotFound(f"no such file: {file}: name a package (.deb, .whl), or a version such as 1.2.0")
+            raise NotFound(f"no such file: {file}: pass a package (.deb, .whl), or a version such as 1.2.0")
     versions = {version for file in files if (version := version_of(file.name))}
     if len(versions) != 1:
-        told = (
-            f"have the versions {', '.join(sorted(versions))}"
-            if versions
-            else "are none of pyswarm's packages"
-        )
+        told = f"have the versions {', '.join(sorted(versions))}" if versions else "are not pyswarm packages"
         raise Invalid(
-            f"{', '.join(what)} {told}: name packages of one version, as `make deb` has called them"
+            f"{', '.join(what)} {told}: pass packages of one version, with the file names that they were built with"
         )
     return Packages(versions.pop(), files)
 
 
 def version_of(name: str) -> str:
-    """The version of pyswarm that a package's name tells; "" for others. Pure."""
+    """Return the pyswarm version in a package's file name; "" for other packages. Pure."""
     found = _DEB.fullmatch(name) or _WHEEL.fullmatch(name)
     return found["version"] if found else ""

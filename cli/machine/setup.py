@@ -1,4 +1,4 @@
-"""`pyswarm setup`: what this machine lacks to be a node, and how it gets it."""
+"""`pyswarm setup`: finds and installs the distribution's packages that a node needs."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from cli.lazy import GoCommand
 from pyswarm.errors import Fatal, Invalid
 
 PROGRAM = Path(__file__).with_name("install-deps.sh")
-"""The one list of packages, and who installs them."""
+"""The script that holds the only list of required packages, and installs them."""
 
 
 def missing() -> Sequence[str]:
-    """Names of the distribution's packages that a node needs, and that are not here."""
+    """Return the names of the required packages that are not installed."""
     _check_distribution()
     found = subprocess.run([PROGRAM, "--missing"], capture_output=True, text=True, check=False)
     if found.returncode:
-        raise Fatal(f"cannot look at this machine's packages: {found.stderr.strip()}")
+        raise Fatal(f"cannot list this machine's packages: {found.stderr.strip()}")
     return found.stdout.split()
 
 
 def install() -> None:
-    """Install them. Raises Fatal with the package manager's last words."""
+    """Install the missing packages. Raises Fatal with the package manager's last output."""
     done = subprocess.run([PROGRAM], stderr=subprocess.PIPE, text=True, check=False)
     if done.returncode:
         raise Fatal(f"the packages could not be installed:\n{done.stderr.strip()}")
@@ -38,16 +38,16 @@ def _check_distribution() -> None:
             [PROGRAM, "--list"], capture_output=True, text=True, check=True
         ).stdout.split()
         raise Invalid(
-            "this machine has no apt: install what belongs to these packages of Debian's with its own package manager: "
+            "this machine has no apt: use its package manager to install the equivalents of these Debian packages: "
             + ", ".join(packages)
         )
 
 
 @click.command(cls=GoCommand)
-@click.option("--check", is_flag=True, help="Only say what is missing; exit code 1 if something is.")
+@click.option("--check", is_flag=True, help="Only list the missing packages; exit with 1 if there are any.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask before installing.")
 def setup(check: bool, yes: bool) -> int:
-    """Install what this machine lacks to be a node: the distribution's packages, by apt."""
+    """Install the distribution's packages that a node needs, using apt."""
     names = missing()
     if not names:
         click.echo(

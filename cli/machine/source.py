@@ -1,4 +1,4 @@
-"""How another machine gets the program that this one has: as this one got it."""
+"""Suggests how to install pyswarm on another machine: the same way that it was installed on this one."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PIP = "python3 -m venv /opt/pyswarm && /opt/pyswarm/bin/pip install {what} && /
 
 
 def way() -> str:
-    """A command for the other machine, or what to copy there and the command."""
+    """Return the command to run on the other machine, preceded by what to copy there, if anything."""
     found = metadata.distribution("pyswarm")
     checkout = Path(__file__).parents[2]
     if (checkout / "packaging").is_dir():
@@ -25,8 +25,8 @@ def way() -> str:
 
 
 def told(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
-    """`origin` is what pip has kept of where the program came from (direct_url.json of PyPA's specification); {} for an
-    index."""
+    """Return that suggestion for an installation. `origin` is pip's record of where pyswarm came from (PyPA's
+    direct_url.json); {} for an index. Pure."""
     url = str(origin.get("url", ""))
     if prefix == PACKAGED:
         return _PACKAGE.format(version=version)

@@ -1,4 +1,4 @@
-"""What is the matter with this machine: `facts` are gathered, `checks` judge them."""
+"""Health checks of this machine: `facts` gathers its state, and `checks` evaluates it."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from pyswarm.transport.message import own_fields
 
 
 def examine(config: NodeConfig | None, now: float, asked: Examine) -> Sequence[Mapping[str, Any]]:
-    """What is answered to `Examine`. `now` is this machine's time."""
+    """Return the answer to an `Examine` command. `now` is this machine's time."""
     ways = [facts.Way(**each) for each in asked.ways]
     found = checks.findings(facts.gather(config, now, asked.now, ways, resolving=True))
     return [{each.name: getattr(one, each.name) for each in own_fields(one)} for one in found]
 
 
 def ways_to(managers: Sequence[str]) -> tuple[Way, ...]:
-    """Of their addresses, each `HOST:PORT`."""
+    """Return the connections to test for these managers, each given as `HOST:PORT`."""
     places = (each.rpartition(":") for each in managers)
     return tuple(
         Way(name=host, address=host, port=int(port), what="the managers' API") for host, _, port in places

@@ -1,6 +1,6 @@
-"""What is the matter with a machine, judged from facts that were gathered before. Pure.
+"""Evaluates the facts that were gathered about a machine. Pure.
 
-Each check looks at one thing and yields findings: what is wrong, and the command or the sentence that puts it right.
+Each check covers one subject and yields findings: a problem, and the command or step that fixes it.
 """
 
 from __future__ import annotations
@@ -15,24 +15,24 @@ from pyswarm.objects import Finding
 
 MIB, GIB = 1 << 20, 1 << 30
 FULL = 0.02, 512 * MIB
-"""A disk with less free than this part of it, and than these bytes, takes no new containers."""
+"""A disk takes no new containers when its free space is below both this share and this many bytes."""
 NEARLY_FULL = 0.10, 5 * GIB
 FEW_FILES = 0.01
 LITTLE_MEMORY = 0.03, 256 * MIB
 CLOCK_OFF = 2.0
-"""Seconds between a node's clock and the managers' from which on people should know."""
+"""The offset in seconds from the managers' clock at which a node's clock is reported."""
 CLOCK_WRONG = 60.0
 RENEWAL_LATE = 7 * 86_400.0
-"""Seconds before a certificate ends by which it should long have been renewed, where it was made for longer."""
+"""A long-lived certificate should have been renewed well before it has only this many seconds left."""
 FULL_STORE = 0.8
 SLOW_WRITES = 0.05
-"""The share of etcd's writes that may be slow: it wants its disk to take 10 ms."""
+"""The share of etcd's writes that may be slow. etcd expects a write to take 10 ms."""
 OLDEST_KERNEL = (5, 4)
 CONTROLLERS = ("cpu", "memory", "pids")
 
 
 def findings(facts: MachineState) -> tuple[Finding, ...]:
-    """All that is wrong, what keeps containers away first."""
+    """Return all findings, the severe ones (which keep containers off the node) first."""
     found = [finding for check in CHECKS for finding in check(facts)]
     return tuple(sorted(found, key=lambda each: not each.severe))
 
@@ -52,7 +52,7 @@ def kernel(facts: MachineState) -> Iterator[Finding]:
         yield Finding(
             check="kernel",
             text=f"the kernel lacks {names.replace(' ', ', ')}: containers get no network",
-            remedy=f"modprobe -a {names}; if there are none, install the distribution's whole kernel and reboot",
+            remedy=f"modprobe -a {names}; if they do not exist, install the distribution's full kernel and reboot",
             severe=True,
         )
 
@@ -62,10 +62,10 @@ def cgroups(facts: MachineState) -> Iterator[Finding]:
     if lacking:
         yield Finding(
             check="cgroups",
-            text=f"no cgroup controller for {', '.join(lacking)}: such limits of containers cannot be kept",
+            text=f"no cgroup controller for {', '.join(lacking)}: such container limits cannot be enforced",
             remedy="add cgroup_enable=memory to the kernel's command line, and reboot"
             if "memory" in lacking
-            else "have the machine's init or its host delegate them",
+            else "configure the init system, or this machine's host, to delegate them",
         )
 
 
@@ -79,17 +79,17 @@ def packages(facts: MachineState) -> Iterator[Finding]:
             severe=True,
         )
     for program, version in facts.programs.items():
-        for mended, why in faults(program, _numbers(version)) if version else ():
+        for fixed, why in faults(program, _numbers(version)) if version else ():
             yield Finding(
                 check="packages",
-                text=f"{program} {version} has a known fault: {why}",
-                remedy=f"install {program} {'.'.join(map(str, mended))} or newer",
+                text=f"{program} {version} has a known bug: {why}",
+                remedy=f"install {program} {'.'.join(map(str, fixed))} or newer",
                 severe=True,
             )
 
 
 def _numbers(version: str) -> tuple[int, ...]:
-    """`5.10.0-28-amd64` -> (5, 10, 0)."""
+    """Return the leading numbers of a version: (5, 10, 0) for `5.10.0-28-amd64`."""
     numbers: list[int] = []
     for part in version.split("-")[0].split("+")[0].split("."):
         if not part.isdigit():
@@ -98,7 +98,7 @@ def _numbers(version: str) -> tuple[int, ...]:
     return tuple(numbers)
 
 
-# ---------------------------------------------------------------------------------------------- room
+# ---------------------------------------------------------------------------------------------- space
 
 
 def disks(facts: MachineState) -> Iterator[Finding]:
@@ -111,10 +111,10 @@ def disks(facts: MachineState) -> Iterator[Finding]:
                 severe=True,
             )
             continue
-        yield from _room(disk)
+        yield from _space(disk)
 
 
-def _room(disk: Disk) -> Iterator[Finding]:
+def _space(disk: Disk) -> Iterator[Finding]:
     full = _below(disk.free, disk.size, FULL)
     if full or _below(disk.free, disk.size, NEARLY_FULL):
         yield Finding(
@@ -127,8 +127,8 @@ def _room(disk: Disk) -> Iterator[Finding]:
     elif disk.files and disk.free_files < FEW_FILES * disk.files:
         yield Finding(
             check="disk",
-            text=f"the disk of {disk.path} has room for {disk.free_files} more files only",
-            remedy="pyswarm system prune; df -i shows the others",
+            text=f"the disk of {disk.path} has only {disk.free_files} free inodes",
+            remedy="run pyswarm system prune; df -i shows the inode usage",
             severe=True,
         )
 
@@ -143,7 +143,7 @@ def memory(facts: MachineState) -> Iterator[Finding]:
         yield Finding(
             check="memory",
             text=f"{human.binary_size(facts.memory_free)} of {human.binary_size(facts.memory)} of memory are free",
-            remedy="pyswarm stats shows who uses it; deploy.resources.limits.memory bounds it",
+            remedy="pyswarm stats shows which containers use it; deploy.resources.limits.memory limits them",
         )
 
 
@@ -168,27 +168,27 @@ def certificate(facts: MachineState) -> Iterator[Finding]:
     if until and left <= 0:
         yield Finding(
             check="certificate",
-            text=f"the node's certificate ended {human.duration(-left).lower()} ago",
-            remedy="let it leave (pyswarm leave --force) and join again",
+            text=f"the node's certificate expired {human.duration(-left).lower()} ago",
+            remedy="run pyswarm leave --force on the node, and join again",
             severe=True,
         )
     elif until and left < min(RENEWAL_LATE, (until - since) / 10):
         yield Finding(
             check="certificate",
-            text=f"the node's certificate ends in {human.duration(left).lower()}, and was not renewed",
+            text=f"the node's certificate expires in {human.duration(left).lower()}, and was not renewed",
             remedy="see the agent's log: it has to reach a manager on port 2378",
         )
 
 
-# ---------------------------------------------------------------------------------------------- the way to others
+# ---------------------------------------------------------------------------------------------- network
 
 
 def names(facts: MachineState) -> Iterator[Finding]:
     if facts.nameservers is not None and not facts.nameservers:
         yield Finding(
             check="dns",
-            text="/etc/resolv.conf names no server: containers find each other, and no name outside",
-            remedy="write a line `nameserver ADDRESS` into it",
+            text="/etc/resolv.conf has no nameserver: containers can resolve each other's names, but no external ones",
+            remedy="add a line `nameserver ADDRESS` to it",
         )
 
 
@@ -199,8 +199,8 @@ def resolvers(facts: MachineState) -> Iterator[Finding]:
     yield Finding(
         check="dns",
         text=f"{', '.join(facts.silent_nameservers)} of /etc/resolv.conf {_do(facts.silent_nameservers)} not answer: "
-        + ("no name outside is found" if every else "each look-up that begins there waits"),
-        remedy="name another server there, or open UDP port 53 to it",
+        + ("external names cannot be resolved" if every else "lookups that try it first are delayed"),
+        remedy="configure another nameserver there, or open UDP port 53 to it",
     )
 
 
@@ -225,8 +225,8 @@ def store(facts: MachineState) -> Iterator[Finding]:
     if found.quota and found.size > FULL_STORE * found.quota:
         yield Finding(
             check="etcd",
-            text=f"the store has {human.binary_size(found.size)}, and may take {human.binary_size(found.quota)}",
-            remedy="remove secrets, configs and services that nobody uses; pyswarm backup first",
+            text=f"the store uses {human.binary_size(found.size)} of a quota of {human.binary_size(found.quota)}",
+            remedy="run pyswarm backup, then remove unused secrets, configs and services",
         )
     if found.slow > SLOW_WRITES:
         yield Finding(
@@ -248,12 +248,12 @@ def _closed(way: Way) -> Finding:
         return Finding(
             check="ports",
             text=f"{way.name} refuses connections to {place} ({way.what})",
-            remedy=f"on {way.name}: pyswarm start, and see whether its firewall rejects the port",
+            remedy=f"on {way.name}: run pyswarm start, and check whether its firewall rejects the port",
         )
     return Finding(
         check="ports",
         text=f"{way.name} does not answer at {place} ({way.what}): {way.error}",
-        remedy=f"open it in the firewalls between the two: on {way.name}, nft list ruleset shows its own",
+        remedy=f"open the port in all firewalls between the two; nft list ruleset on {way.name} shows its rules",
     )
 
 

@@ -1,4 +1,4 @@
-"""What can be asked of this machine about its health. Gathers, and judges nothing: see `checks`."""
+"""Gathers the facts about this machine's health. `checks` evaluates them."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ from pyswarm.host.nodeconfig import STATE_DIR, NodeConfig
 from pyswarm.transport import pki
 
 PROGRAMS = ("etcd", "runc", "conmon", "buildah", "nft", "catatonit")
-"""Programs of a node."""
+"""The programs that a node needs."""
 _ROOT_ONLY_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Directories that the daemons search, but that other users' PATH lacks on Debian."""
 LINKS = ("bridge", "veth", "vxlan")
-"""Kinds of links that networks are made of."""
+"""The link types that networks are built from."""
 ANSWER_TIME = 2.0
-"""Seconds that another machine has to answer a connection."""
+"""Seconds that another machine has to accept a connection."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +42,7 @@ class Disk:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Way:
-    """How another machine answers from here."""
+    """A connection to another machine that is tested from here, and its result."""
 
     name: str
     address: str
@@ -50,12 +50,12 @@ class Way:
     """0 for the machine itself."""
     what: str = ""
     error: str = ""
-    """`refused`, `no answer`, or the kernel's words; "" where it answers."""
+    """`refused`, `no answer` or the kernel's error; "" if the connection succeeded."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineState:
-    """What is not known has its default, which no check finds fault with."""
+    """The facts about a machine. Those that were not gathered keep their defaults, which no check reports."""
 
     now: float
     kernel: str = ""
@@ -72,7 +72,7 @@ class MachineState:
     certificate_until: float = 0.0
     nameservers: tuple[str, ...] | None = None
     silent_nameservers: tuple[str, ...] = ()
-    """Those of them that were asked, and did not answer."""
+    """The nameservers that were queried and did not answer."""
     store: Store = field(default_factory=Store)
     """A manager's etcd."""
     ways: tuple[Way, ...] = ()
@@ -86,8 +86,8 @@ def gather(
     *,
     resolving: bool = False,
 ) -> MachineState:
-    """All that is asked when somebody wants to know. `others` are the ways to try, without their answers; `resolving`
-    asks the nameservers, too. Takes seconds where some do not answer."""
+    """Gather all facts. `others` are the connections to test, and `resolving` also queries the nameservers. Takes
+    seconds if some of them do not answer."""
     nameservers = _nameservers()
     with ThreadPoolExecutor(max_workers=32) as pool:
         ways = list(pool.map(_tried, others))
@@ -107,7 +107,7 @@ def gather(
 
 
 def at_hand(config: NodeConfig | None, now: float) -> MachineState:
-    """What costs next to nothing to know, and changes while a node runs."""
+    """Gather only the facts that are cheap to read and change while a node runs."""
     memory = meminfo()
     since = until = 0.0
     if config is not None:
@@ -126,7 +126,7 @@ def at_hand(config: NodeConfig | None, now: float) -> MachineState:
 
 
 def _disk(path: Path) -> Disk:
-    """The disk that `path` is on, or will be."""
+    """Return the state of the disk that holds `path`, or would hold it."""
     place = next(each for each in (path, *path.parents) if each.exists())
     found = os.statvfs(place)
     return Disk(
@@ -140,13 +140,13 @@ def _disk(path: Path) -> Disk:
 
 
 def meminfo() -> Mapping[str, int]:
-    """Bytes, by their names in /proc/meminfo."""
+    """Return the values of /proc/meminfo, in bytes."""
     lines = (line.split() for line in Path("/proc/meminfo").read_text().splitlines())
     return {words[0].rstrip(":"): int(words[1]) * 1024 for words in lines}
 
 
 def _version(program: str) -> str:
-    """What a program says of its version; "" where it is missing, "?" where it says none."""
+    """Return a program's version: "" if it is missing, "?" if it prints none."""
     found = shutil.which(program) or shutil.which(program, path=_ROOT_ONLY_PATH)
     if found is None:
         return ""
@@ -156,7 +156,7 @@ def _version(program: str) -> str:
 
 
 def _missing_links() -> tuple[str, ...]:
-    """Kinds of links that the kernel does not make: tried in a network of its own, which goes with the attempt."""
+    """Return the link types that the kernel cannot create. Each is tried in a temporary network namespace."""
     if os.geteuid() != 0:
         return ()
     more = {"vxlan": ("id", "1", "dstport", "4789")}
@@ -172,7 +172,7 @@ def _missing_links() -> tuple[str, ...]:
 
 
 def _controllers() -> frozenset[str]:
-    """Cgroup controllers that are switched on, of either version."""
+    """Return the enabled controllers of cgroup v1 or v2."""
     with contextlib.suppress(OSError):
         return frozenset(Path("/sys/fs/cgroup/cgroup.controllers").read_text().split())
     rows = [line.split() for line in Path("/proc/cgroups").read_text().splitlines()[1:]]

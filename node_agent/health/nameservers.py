@@ -1,4 +1,4 @@
-"""Whether the nameservers of this machine answer."""
+"""Tests whether this machine's nameservers answer."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 ANSWER_TIME = 2.0
 _QUESTION = b"\x50\x53\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00" + b"\x00" + b"\x00\x02\x00\x01"
-"""For the nameservers of the root, which every resolver knows (RFC 1035)."""
+"""A query for the root zone's NS records, which every resolver can answer (RFC 1035)."""
 
 
 def silent(servers: Iterable[str], port: int = 53) -> Sequence[str]:
-    """Those that do not answer."""
+    """Return the servers that do not answer."""
     servers = list(servers)
     with ThreadPoolExecutor(max_workers=8) as pool:
         answers = pool.map(_answers, servers, [port] * len(servers))
@@ -20,7 +20,7 @@ def silent(servers: Iterable[str], port: int = 53) -> Sequence[str]:
 
 
 def _answers(server: str, port: int) -> bool:
-    """Twice, since a datagram may be lost."""
+    """Return whether a server answers. It is asked twice, because a datagram may be lost."""
     family = socket.AF_INET6 if ":" in server else socket.AF_INET
     for _ in range(2):
         try:

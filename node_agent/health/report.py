@@ -1,4 +1,4 @@
-"""What a node tells the managers of its own health, for `node ls`, `why` and the metrics."""
+"""The findings that a node reports about itself to the managers, for `node ls`, `why` and the metrics."""
 
 from __future__ import annotations
 
@@ -14,20 +14,21 @@ from pyswarm.clock import Clock
 from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.objects import Finding
 
-WHILE_WELL = 3600.0
-WHILE_ILL = 60.0
-"""Seconds from one thorough look to the next: it starts a dozen programs."""
+HEALTHY_PERIOD = 3600.0
+UNHEALTHY_PERIOD = 60.0
+"""Seconds between full checks, without and with findings. A full check starts a dozen programs."""
 AT_HAND = ("disk", "memory", "certificate")
-"""Checks that cost nothing. They alone keep tasks away: a node that runs containers disproves the others' worst."""
+"""The cheap checks. Only these keep tasks off a node: one that runs containers disproves the other severe findings."""
 
 
 class Standing:
-    """The findings that hold now. Nameservers and ports are asked only once `doctor` has found them silent."""
+    """Keeps the node's current findings. Nameservers and ports are tested only after `doctor` found a problem with
+    them."""
 
     def __init__(self, config: Callable[[], NodeConfig], clock: Clock) -> None:
         self._config = config
         self._clock = clock
-        self._due = clock.monotonic() + WHILE_WELL
+        self._due = clock.monotonic() + HEALTHY_PERIOD
         self._thorough: Sequence[Finding] = ()
         self._doubted: set[str] = set()
         self._offset = 0.0
@@ -38,15 +39,15 @@ class Standing:
         return (*checks.findings(state), *(replace(each, severe=False) for each in mild))
 
     def examine(self, asked: Examine) -> Sequence[Mapping[str, Any]]:
-        """`doctor`'s answer. What it finds is looked at again soon, and stands if it has lasted."""
+        """Answer `doctor`. Its findings are checked again soon, and are reported to the managers if they persist."""
         found = health.examine(self._config(), self._clock.now(), asked)
         self._doubted |= {each["check"] for each in found}
         if found:
-            self._due = min(self._due, self._clock.monotonic() + WHILE_ILL)
+            self._due = min(self._due, self._clock.monotonic() + UNHEALTHY_PERIOD)
         return found
 
     async def look(self, clock_offset: float) -> None:
-        """Bring them up to date. `clock_offset`: seconds that this machine is ahead of the managers."""
+        """Run the full check if it is due. `clock_offset` is the seconds that this machine is ahead of the managers."""
         self._offset = clock_offset
         if self._clock.monotonic() < self._due:
             return
@@ -57,4 +58,4 @@ class Standing:
         )
         self._thorough = [each for each in checks.findings(state) if each.check not in AT_HAND]
         self._doubted = {each.check for each in self._thorough}
-        self._due = self._clock.monotonic() + (WHILE_ILL if self._thorough else WHILE_WELL)
+        self._due = self._clock.monotonic() + (UNHEALTHY_PERIOD if self._thorough else HEALTHY_PERIOD)

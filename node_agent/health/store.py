@@ -1,4 +1,4 @@
-"""How this manager's etcd is: what it says of itself to Prometheus."""
+"""Reads the state of this manager's etcd from its Prometheus metrics."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Store:
     error: str = ""
     """Why it did not answer."""
     leads: bool = True
-    """Whether the group has a leader."""
+    """Whether the Raft group has a leader."""
     size: float = 0.0
     quota: float = 0.0
     slow: float = 0.0
@@ -30,8 +30,8 @@ SLOW = 0.128
 """Seconds; one of the bounds of etcd's histogram."""
 
 
-class _Inside(http.client.HTTPConnection):
-    """To the loopback address; the certificate there has etcd's name."""
+class _LocalConnection(http.client.HTTPConnection):
+    """A TLS connection to the loopback address, whose certificate is checked against etcd's name."""
 
     def __init__(self, port: int, context: ssl.SSLContext) -> None:
         super().__init__("127.0.0.1", port, timeout=ANSWER_TIME)
@@ -46,7 +46,7 @@ def look(config: NodeConfig) -> Store:
     try:
         context = ssl.create_default_context(cafile=str(config.store_roots))
         context.load_cert_chain(config.certs / "node.pem", config.certs / "node.key")
-        connection = _Inside(config.ports.etcd_client, context)
+        connection = _LocalConnection(config.ports.etcd_client, context)
         connection.request("GET", "/metrics")
         return read(connection.getresponse().read().decode())
     except (OSError, http.client.HTTPException) as error:
@@ -54,7 +54,7 @@ def look(config: NodeConfig) -> Store:
 
 
 def read(metrics: str) -> Store:
-    """From the text of etcd's `/metrics`. Pure."""
+    """Parse the text of etcd's `/metrics`. Pure."""
 
     def value(name: str) -> float:
         found = re.search(rf"^{re.escape(name)} (\S+)$", metrics, re.MULTILINE)

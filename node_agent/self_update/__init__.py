@@ -1,7 +1,7 @@
-"""The version of pyswarm that this machine has: what it is, how another one takes its place, and comes out of it again.
+"""Replaces the pyswarm that is installed on this machine with another version, and rolls that back if necessary.
 
-Whatever replaces the program cannot be part of what is replaced: this folder needs nothing but Python's own library,
-and `standalone` makes one file of it that runs by itself, on nodes of earlier versions too.
+The installer cannot be part of what it replaces. So this package uses only the standard library, and `standalone`
+bundles it into one file that also runs on nodes of earlier versions.
 """
 
 from __future__ import annotations

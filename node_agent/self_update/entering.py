@@ -1,8 +1,8 @@
-"""For nodes whose version knows nothing of upgrades: a container takes the packages there, and begins the upgrade from
-outside of itself.
+"""Starts the installer on a node of 0.1.0, which has no upgrade command, from inside a container.
 
-It is privileged, sees the machine's processes, and has its /usr. By its monitor it finds the agent that has started it,
-and goes to where that runs: `python3 -I /enter.pyz check|begin PATIENCE`.
+The container carries the packages. It is privileged, shares the host's PID namespace, and mounts the host's /usr. It
+finds the agent that started it through its conmon, and enters that agent's namespaces: `python3 -I /enter.pyz
+check|begin PATIENCE`.
 """
 
 from __future__ import annotations
@@ -33,32 +33,32 @@ class Agent:
         return self.command[-1]
 
     def seen(self, path: str) -> Path:
-        """A path of the agent's, as this container reaches it."""
+        """Return the path under which this container reaches a path of the agent."""
         return Path(f"/proc/{self.pid}/root") / path.lstrip("/")
 
 
 def agent_of(process: int) -> Agent:
-    """The agent whose container this process is in: the container's monitor, which is among the process' ancestors, was
-    told directories of the agent's."""
+    """Return the agent that started this process's container. The container's conmon is an ancestor of the process, and
+    its arguments name directories of the agent."""
     while process > 1:
         process = int(Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[1])
-        if found := _told_to(process):
+        if found := _agent_named_by(process):
             return found
-    raise SystemExit("this container finds no agent that it belongs to")
+    raise SystemExit("cannot find the agent that started this container")
 
 
-def _told_to(monitor: int) -> Agent | None:
-    for word in _words(monitor, "cmdline"):
+def _agent_named_by(monitor: int) -> Agent | None:
+    for word in _proc_strings(monitor, "cmdline"):
         for place in Path(word).parents if word.startswith("/") else ():
             if pid := holder(Path(f"/proc/{monitor}/root") / str(place).lstrip("/") / "agent.lock"):
-                pairs = (each.partition("=") for each in _words(pid, "environ"))
+                pairs = (each.partition("=") for each in _proc_strings(pid, "environ"))
                 return Agent(
-                    pid, str(place), _words(pid, "cmdline"), {name: value for name, _, value in pairs}
+                    pid, str(place), _proc_strings(pid, "cmdline"), {name: value for name, _, value in pairs}
                 )
     return None
 
 
-def _words(pid: int, name: str) -> Sequence[str]:
+def _proc_strings(pid: int, name: str) -> Sequence[str]:
     return [word.decode() for word in Path(f"/proc/{pid}/{name}").read_bytes().split(b"\0") if word]
 
 
@@ -66,12 +66,14 @@ def main() -> None:
     agent = agent_of(os.getpid())
     directory = agent.seen(f"{agent.state}/program")
     if sys.argv[1] == "check":
-        _lay_down(agent, directory)
+        _write_job(agent, directory)
     program = f"{agent.state}/program/program.pyz"
     command = [agent.command[0], "-I", program, f"{agent.state}/program"]
     if sys.argv[1] == "check":
         raise SystemExit(
-            subprocess.run(_there(agent, [*command, "check"]), env=agent.environment, check=False).returncode
+            subprocess.run(
+                _in_namespaces(agent, [*command, "check"]), env=agent.environment, check=False
+            ).returncode
         )
     if agent.seen("/run/systemd/system").is_dir():
         command = ["systemd-run", "--quiet", "--collect", "--unit=pyswarm-upgrade", *command]
@@ -79,7 +81,7 @@ def main() -> None:
         _join_groups(agent)
     with (directory / "log").open("ab") as log:
         subprocess.Popen(
-            _there(agent, command),
+            _in_namespaces(agent, command),
             env=agent.environment,
             stdin=subprocess.DEVNULL,
             stdout=log,
@@ -88,12 +90,12 @@ def main() -> None:
         )
 
 
-def _there(agent: Agent, command: Iterable[str]) -> Sequence[str]:
-    """A command line that runs in the agent's namespaces."""
+def _in_namespaces(agent: Agent, command: Iterable[str]) -> Sequence[str]:
+    """Return a command line that runs `command` in the agent's namespaces."""
     return ["nsenter", f"--target={agent.pid}", "--mount", "--uts", "--ipc", "--net", "--pid", "--", *command]
 
 
-def _lay_down(agent: Agent, directory: Path) -> None:
+def _write_job(agent: Agent, directory: Path) -> None:
     incoming = directory / "incoming"
     for name in ("good", "bad", "progress.json"):  # of an upgrade that was rolled back
         (directory / name).unlink(missing_ok=True)
@@ -109,12 +111,12 @@ def _lay_down(agent: Agent, directory: Path) -> None:
 
 
 def _join_groups(agent: Agent) -> None:
-    """Leave the container's control groups for the agent's: what is in the former ends with the container."""
+    """Move this process into the agent's cgroups, because everything in the container's is killed with it."""
     for line in _groups(agent.pid):
         _, names, path = line.split(":", 2)
         for name in (names.removeprefix("name="),) if names else ("", "unified"):
             group = agent.seen("/sys/fs/cgroup") / name / path.lstrip("/")
-            # Never made: where the hierarchies lie side by side, their parent is an ordinary directory.
+            # Never create the file: with cgroup v1, the hierarchies' parent is an ordinary directory.
             with contextlib.suppress(OSError), (group / "cgroup.procs").open("r+") as file:
                 file.write(str(os.getpid()))
                 break

@@ -1,9 +1,8 @@
-"""Puts another version of pyswarm in the place of this machine's, and takes it back unless somebody says in time that
-it is good.
+"""The installer: replaces this machine's pyswarm with another version, and rolls back unless that is confirmed in time.
 
-Runs by itself, beside the daemons that it restarts: `python -I program.pyz DIRECTORY`. The directory has the job
-(`job.json`) and its packages; what becomes of it is written there (`progress.json`). Whoever finds the machine well
-makes the file `good`; whoever does not, the file `bad`.
+It runs as its own process, independent of the daemons that it restarts: `python -I program.pyz DIRECTORY`. The
+directory holds the job (`job.json`) and its packages, and the installer writes its progress there (`progress.json`).
+The agent creates the file `good` to confirm the upgrade, or `bad` to reject it.
 """
 
 from __future__ import annotations
@@ -25,15 +24,14 @@ from pyswarm.host.deadline import IdleDeadline
 from pyswarm.host.supervisor import hold, holder
 
 PATIENCE = 180.0
-"""Seconds in which the node's agent has to be back with its managers; in twice the time somebody has to call the new
-version good."""
+"""Seconds in which the agent must reconnect to a manager. The upgrade must be confirmed within twice this time."""
 LOCK = 120
-"""Seconds for which apt waits for another one that is at work."""
+"""Seconds that apt waits for the lock of another apt."""
 _QUIET = {"DEBIAN_FRONTEND": "noninteractive", "PIP_ROOT_USER_ACTION": "ignore", "PYSWARM_NO_RESTART": "1"}
-"""The last one keeps the Debian package from restarting the daemons by itself."""
+"""PYSWARM_NO_RESTART keeps the Debian package from restarting the daemons itself."""
 _APT = ("apt-get", "install", "-y", "--no-remove", "--allow-downgrades", "--reinstall")
 _PIP = (sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--no-index")
-"""Without an index: the cluster's machines need not reach one."""
+"""pip runs without an index, because nodes need not be able to reach one."""
 Phase = Literal["none", "installing", "trying", "done", "taken back", "failed"]
 
 _RESTART = """
@@ -55,7 +53,7 @@ class Job:
     """The node's state directory."""
     run: str
     packages: tuple[str, ...]
-    """Files: this machine takes those that fit it (`packing.fitting`)."""
+    """Package files. This machine installs those that fit it (`packing.fitting`)."""
     patience: float = PATIENCE
 
 
@@ -63,7 +61,7 @@ class Job:
 class Progress:
     phase: Phase = "none"
     text: str = ""
-    """Why it failed, or was taken back."""
+    """Why the upgrade failed or was rolled back."""
 
 
 class Failure(Exception):
@@ -71,7 +69,7 @@ class Failure(Exception):
 
 
 def read(directory: Path) -> Progress:
-    """What became of the last job."""
+    """Return the progress of the last job."""
     try:
         return Progress(**json.loads((directory / "progress.json").read_text()))
     except (OSError, ValueError, TypeError):
@@ -90,7 +88,7 @@ def read_job(directory: Path) -> Job:
 
 
 def perform(directory: Path) -> None:
-    """The whole job; what becomes of it is in the directory. What is replaced is what this interpreter belongs to."""
+    """Run the job and record its progress in the directory. It replaces the installation of this interpreter."""
     job, here = read_job(directory), packing.installed()
     note(directory, "installing")
     try:
@@ -98,7 +96,7 @@ def perform(directory: Path) -> None:
         check(packages)
         former = _former(here, packages, directory)
     except (Failure, packing.Unpackable) as error:
-        note(directory, "taken back", str(error))  # it was never away
+        note(directory, "taken back", str(error))  # nothing was changed yet
         return
     try:
         python = install(packages)
@@ -107,13 +105,13 @@ def perform(directory: Path) -> None:
         note(directory, "trying")
         _wait_until_good(job, directory)
     except Failure as error:
-        note(directory, *_take_back(job, former, str(error)))
+        note(directory, *_roll_back(job, former, str(error)))
         return
     note(directory, "done")
 
 
 def _former(here: packing.Installed, packages: Sequence[str], directory: Path) -> Sequence[str]:
-    """Packages of what is installed now; none where it stays beside the new one."""
+    """Pack the current installation for a rollback. Nothing is needed if the new version is installed next to it."""
     if here.kind != "deb" and packages[0].endswith(".deb"):
         return []
     place = directory / "former"
@@ -121,13 +119,13 @@ def _former(here: packing.Installed, packages: Sequence[str], directory: Path) -
     return [str(packing.pack(here.kind, place))]
 
 
-def _take_back(job: Job, former: Sequence[str], reason: str) -> tuple[Phase, str]:
+def _roll_back(job: Job, former: Sequence[str], reason: str) -> tuple[Phase, str]:
     try:
         if former:
             install(former)
         _restart(sys.executable, job)
     except Failure as error:
-        return "failed", f"{reason}; and the former version does not start any more: {error}"
+        return "failed", f"{reason}; and the previous version no longer starts: {error}"
     return "taken back", reason
 
 
@@ -135,7 +133,7 @@ def _take_back(job: Job, former: Sequence[str], reason: str) -> tuple[Phase, str
 
 
 def check(packages: Sequence[str]) -> None:
-    """Raise Failure unless everything that the packages need is here, or among them. Changes nothing."""
+    """Raise Failure unless all dependencies of the packages are installed or among them. Changes nothing."""
     if packages[0].endswith(".deb"):
         _run(*_APT, "--simulate", *packages)
     else:
@@ -143,7 +141,7 @@ def check(packages: Sequence[str]) -> None:
 
 
 def install(packages: Sequence[str]) -> str:
-    """Returns the interpreter that has the new version."""
+    """Install the packages, and return the interpreter that has the new version."""
     if packages[0].endswith(".deb"):
         wait = f"DPkg::Lock::Timeout={LOCK}"
         _run(*_APT, "-o", wait, *packages)
@@ -189,7 +187,7 @@ def _wait_until_good(job: Job, directory: Path) -> None:
 
 
 def _run(*command: str) -> None:
-    """Raises Failure with the program's last words."""
+    """Run a command. Raises Failure with the last lines of its output."""
     done = subprocess.run(
         command,
         stdin=subprocess.DEVNULL,
@@ -201,11 +199,11 @@ def _run(*command: str) -> None:
     )
     if done.returncode:
         said = (done.stderr.strip() or done.stdout.strip()).splitlines()
-        raise Failure("\n".join(said[-4:]) or f"{command[0]} ended with {done.returncode}")
+        raise Failure("\n".join(said[-4:]) or f"{command[0]} exited with code {done.returncode}")
 
 
 def _checked(directory: Path) -> str | None:
-    """What keeps the job from being done."""
+    """Return why the job cannot be installed, or None."""
     try:
         check(packing.fitting(read_job(directory).packages, packing.installed()))
     except (Failure, packing.Unpackable) as error:
@@ -219,7 +217,7 @@ def main() -> None:
         raise SystemExit(_checked(directory))
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     if hold(directory / "lock") is None:
-        return  # another one is at it
+        return  # another installer is running
     try:
         perform(directory)
     except Exception as error:

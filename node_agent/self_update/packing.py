@@ -1,4 +1,4 @@
-"""What this machine has of pyswarm, and the package that it would be installed from again."""
+"""Describes how pyswarm is installed on this machine, and packs that installation into a package again."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ PACKAGED = "/usr/lib/pyswarm"
 _SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 _ORIGIN = "origin.json"
 _PIPS = ("INSTALLER", "REQUESTED", "RECORD", "direct_url.json", _ORIGIN)
-"""Files of a `.dist-info` that are pip's own, of the one installation."""
+"""The files of a `.dist-info` that pip writes for one installation, and that do not belong in a wheel."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,17 +34,17 @@ class Installed:
     kind: Literal["deb", "wheel", "checkout"]
     version: str
     place: str
-    """The environment that it lies in; of a checkout its folder."""
+    """The virtual environment that it is installed in, or the directory of the checkout."""
     system: str
-    """What a Debian package must have been made for: `debian12_amd64`; "" where there is no dpkg."""
+    """The system that a Debian package must be built for, such as `debian12_amd64`; "" without dpkg."""
 
 
 class Unpackable(Exception):
-    """A package does not go with what is installed; the text says why."""
+    """The packages do not fit this installation, or it cannot be packed. The message says why."""
 
 
 def installed() -> Installed:
-    """Of the interpreter that asks."""
+    """Return the installation that this interpreter belongs to."""
     found = metadata.distribution("pyswarm")
     checkout = Path(__file__).resolve().parents[2]
     if (checkout / "pyproject.toml").exists() or origin().get("dir_info", {}).get("editable"):
@@ -53,14 +53,14 @@ def installed() -> Installed:
 
 
 def origin() -> Mapping[str, Any]:
-    """Where pip was told to take pyswarm from (direct_url.json of PyPA's specification); {} for an index. Upgrades,
-    which bring a file of their own, hand it on."""
+    """Return where pip originally got pyswarm (PyPA's direct_url.json); {} for an index. Upgrades install from their
+    own file, so they preserve this with `keep_origin`."""
     found = metadata.distribution("pyswarm")
     return json.loads(found.read_text(_ORIGIN) or found.read_text("direct_url.json") or "{}")
 
 
 def keep_origin(origin: Mapping[str, Any]) -> None:
-    """Write it beside what has just been installed, and into pip's list of what to remove with it."""
+    """Store the origin with the version that was just installed, and add the file to pip's RECORD."""
     importlib.invalidate_caches()
     found = metadata.distribution("pyswarm")
     (record,) = (Path(str(found.locate_file(file))) for file in found.files or () if file.name == "RECORD")
@@ -83,8 +83,8 @@ def _fields(text: str, between: str) -> dict[str, str]:
 
 
 def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
-    """Those of the packages, by their names, that can replace what a machine has: the one of Debian's that was made for
-    its system, or wheels. Raises Unpackable. Pure."""
+    """Return the files that can replace an installation, judged by their names: the Debian package for its system, or
+    the wheels. Raises Unpackable. Pure."""
     debs = [file for file in files if file.endswith(".deb")]
     if mine := [file for file in debs if file.endswith(f"+{here.system}.deb")]:
         return mine
@@ -92,32 +92,32 @@ def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
         return wheels
     if debs:
         raise Unpackable(
-            f"none of the packages is for its system ({here.system}): make one with `make deb` on a machine like it, "
-            "and name both"
+            f"none of the packages is for its system ({here.system}): build one with `make deb` on such a machine, "
+            "and pass both"
         )
     if here.kind == "deb":
         raise Unpackable(
-            "it has pyswarm as a Debian package, and a wheel cannot replace that: make one with `make deb`"
+            "it has pyswarm as a Debian package, and a wheel cannot replace that: build a package with `make deb`"
         )
     raise Unpackable(
-        f"it runs pyswarm from a checkout: name a Debian package, or update {here.place} with git"
+        f"it runs pyswarm from a checkout: pass a Debian package, or update {here.place} with git"
     )
 
 
 def pack(kind: str, directory: Path) -> Path:
-    """Make a package of what is installed; returns the file. Raises Unpackable."""
+    """Pack the current installation, and return the package file. Raises Unpackable."""
     if kind == "deb":
         return _deb(directory)
     if kind == "wheel":
         return _wheel(metadata.distribution("pyswarm"), directory)
-    raise Unpackable("this program runs from a checkout: make a package there with `make deb`, and name that")
+    raise Unpackable("pyswarm runs from a checkout here: build a package with `make deb`, and pass that")
 
 
-# ------------------------------------------------------------------------------ Debian's
+# ------------------------------------------------------------------------------ Debian packages
 
 
 def _deb(directory: Path) -> Path:
-    """The package as dpkg has it in its lists. Its files are linked, not copied, where they lie on the same disk."""
+    """Rebuild the Debian package from dpkg's lists. Files on the same disk are hard-linked instead of copied."""
     fields = _output("dpkg-query", "-s", "pyswarm")
     kept = [line for line in fields.splitlines() if not line.startswith("Status:")]
     said = _fields("\n".join(kept), ": ")
@@ -128,7 +128,7 @@ def _deb(directory: Path) -> Path:
         paths = [Path(line) for line in _output("dpkg-query", "-L", "pyswarm").splitlines()]
         folders = {parent for path in paths for parent in path.parents}
         for path in paths:
-            if path in folders:  # also where it has become a link, as /bin on today's systems
+            if path in folders:  # even if it is a link now, like /bin with a merged /usr
                 (tree / path.relative_to("/")).mkdir(exist_ok=True)
             else:
                 _take(path, tree / path.relative_to("/"))
@@ -154,16 +154,16 @@ def _take(path: Path, to: Path) -> None:
             shutil.copy2(path, to)
 
 
-# ------------------------------------------------------------------------------ Python's
+# ------------------------------------------------------------------------------ wheels
 
 
 def _wheel(found: metadata.Distribution, directory: Path) -> Path:
-    """A wheel of the files that pip has noted, as PyPA's specification of the binary distribution format has it."""
+    """Build a wheel of the files that pip recorded, in PyPA's binary distribution format."""
     base = Path(str(found.locate_file("")))
     names = [str(path) for path in found.files or () if _own(path)]
     info = next((name.partition("/")[0] for name in names if ".dist-info/" in name), "")
     if not info or not (base / info / "WHEEL").exists():
-        raise Unpackable(f"pip has not installed the pyswarm that lies in {base}")
+        raise Unpackable(f"the pyswarm in {base} was not installed by pip")
     target = directory / f"{info.removesuffix('.dist-info')}-py3-none-any.whl"
     record = io.StringIO()
     rows = csv.writer(record, lineterminator="\n")
@@ -179,7 +179,7 @@ def _wheel(found: metadata.Distribution, directory: Path) -> Path:
 
 
 def _own(path: metadata.PackagePath) -> bool:
-    """Whether a file came with the package: not a program that pip has made, nor what Python has compiled."""
+    """Return whether a file came from the wheel, unlike scripts that pip generated and compiled bytecode."""
     return ".." not in path.parts and "__pycache__" not in path.parts and path.name not in _PIPS
 
 

@@ -1,4 +1,4 @@
-"""One file with all that `installing` needs, for any Python 3.11 or later: `python -I program.pyz DIRECTORY`."""
+"""Bundles the installer into one file for Python 3.11 or later: `python -I program.pyz DIRECTORY`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _FILES = (
 
 
 def bundle(target: Path, module: str = "installing") -> None:
-    """`module` is the one that the program begins with."""
+    """Write the bundle to `target`. It runs the `main` function of `module`."""
     root = Path(__file__).parents[2]
     with zipfile.ZipFile(target, "w") as archive:
         archive.writestr("__main__.py", f"from node_agent.self_update.{module} import main\nmain()\n")

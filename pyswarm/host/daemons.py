@@ -1,4 +1,4 @@
-"""The node's daemons, whoever runs them: systemd's units where systemd is init, else our own supervisor."""
+"""Starts and stops the node's daemons: as systemd units if systemd is init, otherwise under pyswarm's supervisor."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ UNIT_DIR = Path("/etc/systemd/system")
 
 
 def systemd_runs() -> bool:
-    """Whether systemd is this machine's init."""
+    """Return whether systemd is this machine's init."""
     return Path("/run/systemd/system").is_dir()
 
 
 def start(config: NodeConfig) -> None:
-    """Start the daemons; harmless when they run."""
+    """Start the daemons, unless they are running."""
     _have_group()
     (config.state / "log").mkdir(mode=0o700, exist_ok=True)
     if not supervisor.holder(config.run / "agent.lock"):
-        keep_trouble(config, None)  # of an agent that is gone
+        keep_trouble(config, None)  # left by an agent that no longer runs
     if config.service_manager != "systemd":
         supervisor.ensure(config.state, config.run)
         return
@@ -46,7 +46,7 @@ def start(config: NodeConfig) -> None:
 
 
 def _have_group() -> None:
-    """Let there be the group whose members may use the local socket, where the machine lets groups be made."""
+    """Create the group whose members may use the local socket, if it is missing and the machine allows it."""
     try:
         grp.getgrnam(SOCKET_GROUP)
     except KeyError:
@@ -55,12 +55,12 @@ def _have_group() -> None:
 
 
 def units(config: NodeConfig) -> Mapping[str, str]:
-    """The systemd units of this node: name -> text."""
+    """Return this node's systemd units: name -> text."""
     return {f"pyswarm-{name}.service": _unit(config, name) for name in supervisor.daemons_of(config.role)}
 
 
 def _unit_word(text: str) -> str:
-    """One word of a command line in a unit: quoted, and nothing in it means anything to systemd."""
+    """Quote one argument of a unit's command line, so that systemd expands nothing in it."""
     for special, plain in (("\\", "\\\\"), ('"', '\\"'), ("%", "%%"), ("$", "$$")):
         text = text.replace(special, plain)
     return f'"{text}"'
@@ -82,7 +82,7 @@ RestartSec=100ms
 TimeoutStartSec=infinity
 # Containers, their monitors and etcd's data outlive a restart of the daemon.
 KillMode={"process" if name == "agent" else "mixed"}
-# An agent that stops the containers of a machine that shuts down asks for the time that they need.
+# At shutdown, the agent asks for more time while it stops the containers.
 NotifyAccess=main
 Delegate=yes
 LimitNOFILE=infinity
@@ -109,13 +109,13 @@ def _remove_units(names: Sequence[str]) -> None:
 
 
 def stop(config: NodeConfig) -> None:
-    """End the daemons and wait until they are gone; containers stay."""
+    """Stop the daemons and wait until they have exited. Containers keep running."""
     if config.service_manager == "systemd":
         _remove_units([name for name in units(config) if (UNIT_DIR / name).exists()])
         return
     deadline = IdleDeadline(STOP_TIMEOUT, lambda: startup.daemons_busy(config.state))
     locks = {name: config.run / f"{name}.lock" for name in ("supervisor", "agent", "manager")}
-    # Whoever is left brings the others back, so none of the three may hold its lock when this is done.
+    # Any survivor restarts the others, so repeat until none of the three holds its lock.
     while any(map(supervisor.holder, locks.values())):
         for name, lock in locks.items():
             if not (pid := supervisor.holder(lock)):
@@ -132,8 +132,8 @@ def stop(config: NodeConfig) -> None:
 
 
 def follow_role(config: NodeConfig, *, only_if_needed: bool = False) -> None:
-    """Start or end this node's manager, as the role in the settings (which are saved already) asks for. A manager
-    that ends leaves nothing: what it had, the other managers have."""
+    """Start or stop this node's manager to match the role in the settings, which are already saved. A stopped manager's
+    data is deleted, because the other managers have it too."""
     alive = bool(supervisor.holder(config.run / "manager.lock"))
     left = alive or (config.state / "etcd").exists() or (config.state / "manager").exists()
     if only_if_needed and (alive if config.role == "manager" else not left):

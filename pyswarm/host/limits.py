@@ -1,4 +1,4 @@
-"""What a daemon may use of the machine, and whether an error says that there is no more of it."""
+"""Raises a daemon's resource limits, and recognizes errors that mean a resource is exhausted."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from pyswarm.clock import in_step
 log = logging.getLogger(__name__)
 
 LOOK_FOR_THREADS = 1.0
-"""Seconds between two looks at whether there are any."""
+"""Seconds between checks whether a thread can be started."""
 INOTIFY_INSTANCES = 8192
-"""For a user's processes together: on cgroup v2 each container's monitor has one, and root's containers count as root.
-The kernel's default is 128."""
-_WANTS = frozenset(
+"""The limit per user; the kernel's default is 128. On cgroup v2 each container's conmon uses one instance, and
+containers that run as root count towards root's limit."""
+_EXHAUSTED = frozenset(
     (
         errno.EAGAIN,  # no more processes
         errno.EDQUOT,
@@ -34,8 +34,8 @@ _WANTS = frozenset(
 
 
 def raise_file_limit() -> None:
-    """Use as many descriptors as the machine allows: a container costs an agent a dozen, and a caller of a manager's
-    one, whoever it is."""
+    """Raise the open file limit as far as the machine allows. An agent needs a dozen descriptors per container, and a
+    manager one per client, authenticated or not."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):
         most = max(hard, int(Path("/proc/sys/fs/nr_open").read_text()))
@@ -45,30 +45,32 @@ def raise_file_limit() -> None:
 
 
 def raise_inotify_limit(setting: Path = Path("/proc/sys/fs/inotify/max_user_instances")) -> None:
-    """Let this machine's containers be watched, where it may be changed; never fewer than before."""
+    """Raise the limit of inotify instances if that is permitted. Never lowers it."""
     with suppress(OSError, ValueError):
         if int(setting.read_text()) < INOTIFY_INSTANCES:
             setting.write_text(str(INOTIFY_INSTANCES))
 
 
 def keep_threads_at_fork() -> None:
-    """Have gRPC leave its threads alone when this process starts another. It would end them before each fork and begin
-    them anew after it, for children that go on using it; ours become another program at once. Where the machine has no
-    more processes that blocks the whole process until there are some again, and leaves gRPC without threads."""
+    """Turn off gRPC's fork support, which stops its threads before each fork and restarts them afterwards.
+
+    That serves children that keep using gRPC, whereas ours exec immediately. If the machine has run out of processes,
+    it also blocks the whole process until some are free, and leaves gRPC without threads.
+    """
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
 
 
 def lacking(error: BaseException) -> bool:
-    """Whether the machine has no more of something (descriptors, processes, memory, room on a disk) or its disk cannot
-    be written: the same may succeed later, and says nothing of what it was tried for."""
+    """Return whether the error means that a resource is exhausted (descriptors, processes, memory, disk space) or the
+    disk is read-only. Such an operation may succeed later, and was not wrong in itself."""
     if isinstance(error, OSError):
-        return error.errno in _WANTS
+        return error.errno in _EXHAUSTED
     return isinstance(error, MemoryError) or "can't start new thread" in str(error)
 
 
 async def outlive_lack_of_threads() -> None:
-    """End this process, which is begun anew at once, when the machine has refused it a thread and has some again. gRPC
-    does not get over that: its calls hang for ever, past their deadlines. What a daemon has is made to outlive it."""
+    """Exit, to be restarted, once threads can be started again after the machine refused one. gRPC does not recover
+    from that: its calls hang forever, even past their deadlines. A daemon's state survives its restart."""
     refused = False
     while True:
         await asyncio.sleep(in_step(LOOK_FOR_THREADS))
@@ -76,9 +78,9 @@ async def outlive_lack_of_threads() -> None:
             threading.Thread(target=int, daemon=True).start()
         except RuntimeError:
             if not refused:
-                log.warning("the machine has no more processes")
+                log.warning("the machine has run out of processes")
             refused = True
         else:
             if refused:
-                log.warning("the machine has processes again: this daemon begins anew")
+                log.warning("processes can be started again: restarting this daemon")
                 os._exit(os.EX_TEMPFAIL)

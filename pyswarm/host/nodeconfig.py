@@ -1,12 +1,12 @@
-"""What `init` and `join` leave on a node, and its daemons start from: addresses, ports, identity, paths.
+"""A node's settings (addresses, ports, identity, paths): written by `init` and `join`, and read by its daemons.
 
 <state>/node.json        this file's NodeConfig
 <state>/certs/           ca.pem, node.pem, node.key: the node's identity (0600)
 <state>/etcd/            the manager's Raft log and data
-<state>/manager/         the key that seals the store (0600; under the unlock key with autolock), the first manager's
+<state>/manager/         the store's encryption key (0600; under the unlock key with autolock), the first manager's
                          bootstrap record
 <state>/agent/           tasks, volumes and images of the node agent
-<state>/log/             logs of the daemons
+<state>/log/             logs of the daemons, unless systemd runs them
 <run>/                   a tmpfs of pyswarm's own: sockets, pid files, bundles, secrets in use
 """
 
@@ -27,11 +27,11 @@ from pyswarm.host.limits import lacking
 STATE_DIR = Path("/var/lib/pyswarm")
 RUN_DIR = Path("/run/pyswarm")
 SEAL_KEY = Path("manager/seal.key")
-"""Below the state directory: the key that seals what is in the store, in clear."""
+"""In the state directory: the key that encrypts the store at rest, in the clear."""
 LOCKED_KEYS = Path("manager/keys.locked")
-"""Below the state directory: that key and the node's, under the unlock key (autolock)."""
+"""In the state directory: that key and the node's, encrypted with the unlock key (autolock)."""
 FORCE_NEW_CLUSTER = Path("manager/force-new-cluster")
-"""Below the state directory: the manager's next start makes a Raft group of itself alone from its data."""
+"""In the state directory: makes the manager's next start form a one-member Raft group from its data."""
 STATE_ENTRIES = ("node.json", "node.json.lock", "certs", "etcd", "manager", "agent", "log", "program")
 """All that pyswarm creates in the state directory. Anything else there is the user's, and is never deleted."""
 SOCKET_GROUP = "pyswarm"
@@ -55,8 +55,8 @@ class Ports:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeConfig:
-    """One node's settings. What changes of them (role, managers) is changed with `update`; the cluster's own
-    settings live in the store."""
+    """One node's settings. Change them (the role and the managers, for example) with `update`. The cluster's settings
+    are in the store."""
 
     node_id: str
     cluster_id: str
@@ -69,15 +69,15 @@ class NodeConfig:
     listen_addr: str = "0.0.0.0"
     ports: Ports = field(default_factory=Ports)
     managers: tuple[str, ...] = ()
-    """host:port of the managers' API, as last heard."""
+    """host:port of each manager's API, as last reported by a manager."""
     state_dir: str = str(STATE_DIR)
     run_dir: str = str(RUN_DIR)
     cgroup_parent: str = "/pyswarm"
     cgroup_driver: CgroupDriver = "auto"
-    """Who makes the containers' cgroups: `cgroupfs` (the OCI runtime), `systemd` (scopes in a slice), or `auto`:
-    systemd where it is init and cgroups are of version 2."""
+    """What creates the containers' cgroups: `cgroupfs` (the OCI runtime), `systemd` (scopes in a slice), or `auto`,
+    which is systemd if that is init and the machine has cgroup v2."""
     link_prefix: str = "ps"
-    """Start of the names of links and tables, so that several agents share a machine."""
+    """The prefix of link and table names, so that several agents can share a machine."""
     runtime: str = "runc"
     insecure_registries: tuple[str, ...] = ()
     engine_labels: Mapping[str, str] = field(default_factory=dict[str, str])
@@ -89,9 +89,9 @@ class NodeConfig:
     docker_addr: str = ""
     """host:port at which Docker's clients are served over mutual TLS while this node is a manager; "" for nowhere."""
     docker_swarm: bool = False
-    """Whether Docker's clients may leave the swarm of this machine, with all that is in it, and start a new one."""
+    """Whether Docker clients may make this machine leave its swarm, losing everything in it, and start a new one."""
     service_manager: str = "supervisor"
-    """Who restarts the daemons: `systemd` or `supervisor`."""
+    """What restarts the daemons: `systemd` or `supervisor`."""
 
     @property
     def state(self) -> Path:
@@ -118,7 +118,7 @@ class NodeConfig:
 
     @property
     def page_certificate(self) -> Path:
-        """Certificate and key (PEM) of the page that managers serve, where it is not served with the node's own."""
+        """The web UI's certificate and key (PEM), if it is not served with the node's own."""
         return self.run / "manager" / "page.pem"
 
     @property
@@ -133,12 +133,12 @@ class NodeConfig:
 
     @property
     def session_file(self) -> Path:
-        """There while the agent is registered with a manager; names the manager."""
+        """Exists while the agent is registered with a manager, and names that manager."""
         return self.run / "session"
 
     @property
     def trouble_file(self) -> Path:
-        """There while the agent is not: what keeps it from its managers (`Trouble`)."""
+        """Exists while the agent cannot register, and holds the reason (`Trouble`)."""
         return self.run / "trouble"
 
     @property
@@ -146,7 +146,7 @@ class NodeConfig:
         return self.state / "certs"
 
     def cert(self, name: str) -> bytes:
-        """`ca.pem`, `node.pem` or `node.key`."""
+        """Return the content of `ca.pem`, `node.pem` or `node.key`."""
         try:
             return (self.certs / name).read_bytes()
         except OSError as error:
@@ -156,41 +156,41 @@ class NodeConfig:
                 raise Locked from None
             raise Fatal(
                 f"cannot read the node's identity {self.certs / name}: {error.strerror}: restore it from a backup, "
-                "or let the node leave with `pyswarm leave --force` and join again"
+                "or run `pyswarm leave --force` and join again"
             ) from None
 
 
 def directories(environ: Mapping[str, str] = os.environ) -> tuple[Path, Path]:
-    """The state and run directory in force: PYSWARM_STATE_DIR, PYSWARM_RUN_DIR or the defaults."""
+    """Return the state and run directories: PYSWARM_STATE_DIR and PYSWARM_RUN_DIR, or the defaults."""
     return Path(environ.get("PYSWARM_STATE_DIR") or STATE_DIR), Path(
         environ.get("PYSWARM_RUN_DIR") or RUN_DIR
     )
 
 
 def load(state: Path) -> NodeConfig:
-    """The node's settings. NotFound when the node is in no cluster, Fatal when the file is damaged."""
+    """Return the node's settings. Raises NotFound if the node is in no cluster, and Fatal if the file is damaged."""
     return _read(state / "node.json")
 
 
 def locked(config: NodeConfig) -> bool:
-    """Whether this node's manager, with its keys, has to be unlocked after it was started."""
+    """Return whether this node's manager must be unlocked after each start."""
     return (config.state / LOCKED_KEYS).exists() and not (config.state / SEAL_KEY).exists()
 
 
 def keep_node_key(path: Path) -> None:
-    """Have the node's key in its file, where there is a link to the tmpfs that it is on while managers are locked.
-    Raises Fatal when it is on neither."""
+    """Replace the link to the node's key with the key itself. With autolock, the key is on the tmpfs and `path` links
+    to it. Raises Fatal if it is not there either."""
     if not path.is_symlink():
         return
     try:
         data = path.read_bytes()
     except OSError as error:
-        raise Fatal(f"the node's key {path} is locked, and not open: {error.strerror}") from None
+        raise Fatal(f"the node's key {path} is locked, and has not been unlocked: {error.strerror}") from None
     write_private(path, data)
 
 
 def log_format(state: Path) -> str:
-    """How the daemons are to log, also where the settings cannot be read."""
+    """Return the daemons' log format, or the default if the settings cannot be read."""
     try:
         return load(state).log_format
     except (NotFound, Fatal):
@@ -198,12 +198,12 @@ def log_format(state: Path) -> str:
 
 
 def keep_copy(config: NodeConfig) -> None:
-    """Keep the settings that the agent runs by in the run directory too, for `recovered`."""
+    """Copy the agent's current settings to the run directory, for `recovered`."""
     write_private(config.run / "node.json", _text(config))
 
 
 def recovered(run: Path) -> NodeConfig | None:
-    """The settings by which the agent last ran; None when it has not since the machine started."""
+    """Return the settings that the agent last ran with; None if it has not run since the machine booted."""
     try:
         return _read(run / "node.json")
     except (NotFound, Fatal):
@@ -212,12 +212,12 @@ def recovered(run: Path) -> NodeConfig | None:
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """What keeps a node from its managers, as its agent has found."""
+    """Why a node's agent cannot register with a manager."""
 
     text: str = ""
-    """For people; "" for nothing that is known."""
+    """A message for the user; "" if no problem is known."""
     lasting: bool = False
-    """Whether it will not pass by itself."""
+    """Whether the problem persists until the user acts."""
 
 
 def trouble(config: NodeConfig) -> Trouble:
@@ -228,7 +228,7 @@ def trouble(config: NodeConfig) -> Trouble:
 
 
 def keep_trouble(config: NodeConfig, found: Trouble | None) -> None:
-    """None when there is none any more."""
+    """Record why the agent cannot register; None removes the record."""
     if found is None:
         config.trouble_file.unlink(missing_ok=True)
     else:
@@ -261,8 +261,8 @@ def save(config: NodeConfig) -> None:
 
 
 def update(state: Path, **changes: Any) -> NodeConfig:
-    """Change some settings of a node, and nothing else of what others have written meanwhile; returns them all.
-    (`Any`: each setting has a type of its own.) Raises what `load` raises."""
+    """Change some settings without losing concurrent changes to others, and return all settings. Raises what `load`
+    raises. (`Any`: each setting has its own type.)"""
     with (state / "node.json.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         config = dataclasses.replace(load(state), **changes)
@@ -275,7 +275,7 @@ def _text(config: NodeConfig) -> bytes:
 
 
 def write_private(path: Path, data: bytes) -> None:
-    """Write a file that only root may read, whole or not at all, on disk before this returns."""
+    """Write a file that only root can read: atomically, and synced to disk before this returns."""
     import tempfile
 
     descriptor, name = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)

@@ -1,7 +1,7 @@
-"""Where the time goes: how often a part was called and how long its calls took, for the benchmarks.
+"""Counts and times the calls of a daemon's parts, for the benchmarks.
 
-Off unless PYSWARM_SPANS names a directory when a daemon starts; then the parts that a daemon wraps with
-`timed` are measured, and SIGUSR1 makes it write what came together since the last time to `<dir>/<name>.json`.
+It is off unless PYSWARM_SPANS names a directory when the daemon starts. Then the parts that are wrapped with `timed`
+are measured, and SIGUSR1 writes the totals since the previous signal to `<dir>/<name>.json`.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ _totals: dict[str, list[float]] = {}
 
 
 def directory() -> Path | None:
-    """Where figures go, or None when nothing is measured."""
+    """Return the directory for the results, or None if measuring is off."""
     text = os.environ.get("PYSWARM_SPANS", "")
     return Path(text) if text else None
 
 
 def write_on_signal(name: str) -> None:
-    """Let SIGUSR1 write and reset this daemon's figures."""
+    """Make SIGUSR1 write and reset this daemon's totals."""
     target = directory()
     if target is None:
         return
@@ -44,8 +44,8 @@ def write_on_signal(name: str) -> None:
 
 
 def timed(part: T, spans: dict[str, str]) -> T:
-    """`part` with those of its methods measured that `spans` names: method name -> span. Returned as it is when
-    nothing is measured."""
+    """Wrap the methods of `part` that `spans` names (method name -> span), and return it. Does nothing if measuring is
+    off."""
     if directory() is not None:
         for method, span in spans.items():
             if hasattr(part, method):

@@ -1,12 +1,11 @@
-"""Keeps a node's daemons running where no systemd does: starts them, restarts those that die.
+"""Starts a node's daemons and restarts those that exit, on machines without systemd.
 
-Run as `python -m pyswarm.host.supervisor STATE_DIR`. Imports next to nothing, since it lives as long as the node and
-should weigh nothing. Each daemon runs in a session of its own and holds a lock on
-`<run>/<name>.lock`; a supervisor that was killed is started again by the daemons (`ensure`), and a new one
-adopts daemons that are alive by their pid instead of starting them twice.
+Run it as `python -m pyswarm.host.supervisor STATE_DIR`. It imports very little, to keep its memory use low. Each daemon
+runs in its own session and holds a lock on `<run>/<name>.lock`. If the supervisor is killed, the daemons start a new
+one (`ensure`), which adopts the running daemons by pid instead of starting them twice.
 
-SIGTERM ends the daemons (containers stay) and then the supervisor. SIGHUP has it look anew at the node's role,
-which says whether there is to be a manager.
+SIGTERM stops the daemons and then the supervisor; containers keep running. SIGHUP makes it read the node's role again,
+which decides whether a manager runs.
 """
 
 from __future__ import annotations
@@ -31,12 +30,12 @@ from pyswarm.host import tmpfs
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 10.0
 STABLE = 10.0
-"""Seconds after which a daemon counts as having run well, so that its next restart is at once."""
+"""Seconds after which a daemon counts as stable, so that its next restart is immediate."""
 STOP_TIMEOUT = 20.0
 LOG_LIMIT = 10 * 1024 * 1024
 """Bytes of a daemon's log before it is moved to `.1`."""
 LOG_CHECK = 60.0
-"""Seconds between looks at the logs of running daemons."""
+"""Seconds between checks of the size of the daemons' logs."""
 MODULES = {"manager": "manager.main", "agent": "node_agent.main"}
 
 
@@ -80,7 +79,7 @@ class Daemon:
             self.pidfd = os.pidfd_open(self.pid)
 
     def ended(self) -> None:
-        """The process is gone: say when the next may start."""
+        """Record that the process has exited, and when it may be restarted."""
         if self.child is not None:
             self.child.wait()
         if self.pidfd >= 0:
@@ -105,7 +104,7 @@ def restart_count(run: Path, name: str) -> int:
 
 
 def _spawn(module: str, state: Path, log: Path, **variables: str) -> subprocess.Popen[bytes]:
-    """A daemon in a session of its own."""
+    """Start a daemon in its own session."""
     rotate(log)
     with log.open("ab") as file:
         return subprocess.Popen(
@@ -124,9 +123,9 @@ _FLOCK = struct.Struct("hhqqi4x")
 
 
 def holder(lock: Path) -> int:
-    """The pid of the process that holds a daemon's lock; 0 when nobody does. Asks without locking, so that
-    a daemon that starts at the same moment is not disturbed. Not for a lock of the calling process: closing
-    any descriptor of the file would release it."""
+    """Return the pid of the process that holds a daemon's lock, or 0. This does not take the lock, so it cannot disturb
+    a daemon that is starting. Do not use it on a lock of the calling process: closing any descriptor of the file would
+    release that."""
     try:
         with lock.open("r") as file:
             question = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
@@ -137,8 +136,8 @@ def holder(lock: Path) -> int:
 
 
 def hold(lock: Path) -> int | None:
-    """Take a daemon's lock; None when another process has it. The descriptor must stay open for as long as
-    the process lives, and no child inherits the lock."""
+    """Take a daemon's lock and return its descriptor, or None if another process has it. Keep the descriptor open while
+    the process lives. Children do not inherit the lock."""
     descriptor = os.open(lock, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.lockf(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -156,8 +155,8 @@ def rotate(log: Path) -> None:
 
 
 def trim(log: Path) -> None:
-    """The same for a log that a daemon has open: its text is copied to `.1` and the file emptied, where it goes
-    on, since daemons append. Lines that are written between the two are lost."""
+    """Rotate a log that a daemon has open: copy it to `.1` and truncate it. The daemon appends, so it continues at the
+    new end. Lines that are written between the two steps are lost."""
     with contextlib.suppress(OSError):
         if log.stat().st_size > LOG_LIMIT:
             shutil.copyfile(log, log.with_suffix(".log.1"))
@@ -165,7 +164,7 @@ def trim(log: Path) -> None:
 
 
 def ensure(state: Path, run: Path) -> None:
-    """Start the supervisor if none runs: called by the daemons, so that whoever dies, the others bring back."""
+    """Start the supervisor if none runs. The daemons call this, so that any survivor brings back the others."""
     if holder(run / "supervisor.lock"):
         return
     (state / "log").mkdir(mode=0o700, exist_ok=True)
@@ -173,7 +172,7 @@ def ensure(state: Path, run: Path) -> None:
 
 
 async def keep(state: Path, run: Path) -> None:
-    """For the daemons: start a supervisor whenever there is none, at once when the present one dies."""
+    """Run in each daemon: start a new supervisor as soon as the current one exits."""
     import asyncio
 
     loop = asyncio.get_running_loop()
@@ -197,7 +196,7 @@ async def keep(state: Path, run: Path) -> None:
 
 
 def _detach() -> None:
-    """Leave the starter: it waits for us, so hand the work to a child and end."""
+    """Fork and exit in the parent, because the process that started this one waits for it."""
     if os.environ.pop("PYSWARM_DETACH", "") and os.fork():
         os._exit(0)
 
@@ -205,7 +204,7 @@ def _detach() -> None:
 def supervise(
     daemons: list[Daemon], stop: Iterable[int], reload: Callable[[list[Daemon]], None] = lambda daemons: None
 ) -> None:
-    """Until a byte comes on `stop`; but one that stands for SIGHUP has the list of daemons made anew."""
+    """Keep the daemons running until a signal number arrives on `stop`. SIGHUP calls `reload` instead."""
     stop = list(stop)
     while True:
         now = time.monotonic()
@@ -232,7 +231,7 @@ def supervise(
 
 
 def stop_all(daemons: list[Daemon]) -> None:
-    """End the daemons, the agent first, and wait for them."""
+    """Stop the daemons, the agent first, and wait for them."""
     for daemon in sorted(daemons, key=lambda d: d.name):
         daemon.signal(signal.SIGTERM)
         if daemon.pidfd >= 0:
@@ -244,7 +243,7 @@ def stop_all(daemons: list[Daemon]) -> None:
 
 
 def follow_role(daemons: list[Daemon], state: Path, run: Path) -> None:
-    """End the daemons that this node's role does not ask for any more, and list those that it asks for now."""
+    """Stop the daemons that the node's role no longer needs, and add those that it needs now."""
     wanted = _names(state)
     going = [daemon for daemon in daemons if daemon.name not in wanted]
     stop_all(going)
@@ -254,7 +253,7 @@ def follow_role(daemons: list[Daemon], state: Path, run: Path) -> None:
 
 
 def daemons_of(role: str) -> list[str]:
-    """The names of the daemons that a node of this role runs."""
+    """Return the names of the daemons that a node of this role runs."""
     return ["manager", "agent"] if role == "manager" else ["agent"]
 
 
@@ -263,7 +262,7 @@ def _names(state: Path) -> list[str]:
 
 
 def _noted(number: int, frame: FrameType | None) -> None:
-    """Signals end the loop through the wake-up descriptor."""
+    """Do nothing: signals reach the loop through the wake-up descriptor."""
 
 
 def main() -> int:
@@ -276,7 +275,7 @@ def main() -> int:
     signal.set_wakeup_fd(write)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number, _noted)
-    lock = hold(run / "supervisor.lock")  # whoever sees it held may send signals
+    lock = hold(run / "supervisor.lock")  # last: once it is held, others may send signals
     if lock is None:
         return 0
     daemons = [Daemon(name, state, run) for name in _names(state)]

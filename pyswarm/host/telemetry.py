@@ -42,7 +42,7 @@ class _Json(logging.Formatter):
 
 
 def setup(daemon: str, log_format: str = "text", level: int = logging.INFO) -> None:
-    """Send the process's logs to standard error, where its supervisor keeps them."""
+    """Send the process's logs to standard error, which systemd or the supervisor collects."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(_Json() if log_format == "json" else _Text())
     logging.basicConfig(level=level, handlers=[handler], force=True)
@@ -50,7 +50,7 @@ def setup(daemon: str, log_format: str = "text", level: int = logging.INFO) -> N
 
 
 def exit_code(run: Callable[[], None]) -> int:
-    """Run a daemon; its end by an error of ours is one log line and exit code 1, anything else a traceback."""
+    """Run a daemon and return its exit code. A PyswarmError is logged as one line, any other error with a traceback."""
     try:
         run()
     except Exception as error:
@@ -64,7 +64,7 @@ def exit_code(run: Callable[[], None]) -> int:
 
 
 def leaves(error: BaseException) -> Iterator[BaseException]:
-    """The single errors of a group, nested ones too."""
+    """Yield the individual errors of an exception group, including nested groups."""
     if isinstance(error, BaseExceptionGroup):
         for inner in error.exceptions:
             yield from leaves(inner)

@@ -1,6 +1,6 @@
-"""A tmpfs of pyswarm's own for everything that may hold a secret: /run is a disk on some machines.
+"""pyswarm's own tmpfs, for everything that may hold a secret. /run is on disk on some machines.
 
-`python -m pyswarm.host.tmpfs DIR` mounts it (harmless when it is there), as the daemons' units do before they start.
+`python -m pyswarm.host.tmpfs DIR` mounts it unless it is mounted. The daemons' units run that before they start.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Tar archives from elsewhere, unpacked so that nothing lands outside of its place.
+"""Extracts untrusted tar archives so that nothing is written outside the target directory.
 
-Python has filters for that since 3.11.4; Debian 12's is older. The rules here are theirs: names lose their leading
-slashes, what would lie outside is refused, and special mode bits and the writing of others are taken away. Of `data`
-nothing else comes in than files, directories and links that stay inside.
+Python has filters for this since 3.11.4, but Debian 12's is older, so their rules are implemented here too: leading
+slashes are stripped, paths outside the target are refused, and special mode bits and write permission for group and
+others are cleared. As `data`, only files, directories and links that stay inside the target are accepted.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ _HAS_FILTERS = hasattr(tarfile, "data_filter")
 
 
 def unpack(tar: tarfile.TarFile, target: Path, *, modes: bool = False) -> None:
-    """All of an archive. Links in it may point anywhere. `modes` keeps them whole, for a target that nobody else
-    reaches. Raises tarfile.TarError."""
+    """Extract a whole archive. Its links may point anywhere. `modes` keeps all mode bits, for a target that no other
+    user can reach. Raises tarfile.TarError."""
 
     def checked(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
         safe = tarfile.tar_filter(member, path) if _HAS_FILTERS else _inside(member, target)
@@ -33,7 +33,8 @@ def unpack(tar: tarfile.TarFile, target: Path, *, modes: bool = False) -> None:
 
 
 def unpack_data(tar: tarfile.TarFile, member: tarfile.TarInfo, target: Path, *, keep: bool = False) -> None:
-    """One member, as data: of who unpacks it, or with its owner's numbers (`keep`). Raises tarfile.TarError."""
+    """Extract one member as data. It belongs to the current user, or with `keep` to its numeric owner. Raises
+    tarfile.TarError."""
     safe = (
         tarfile.data_filter(member, str(target))
         if _HAS_FILTERS
@@ -69,4 +70,4 @@ def _as_data(member: tarfile.TarInfo, target: Path) -> tarfile.TarInfo:
 def _refuse_outside(name: str | Path, target: Path, member: tarfile.TarInfo) -> None:
     root = target.resolve()
     if not (root / name).resolve().is_relative_to(root):
-        raise tarfile.ExtractError(f"{member.name!r} would lie outside of {target}")
+        raise tarfile.ExtractError(f"{member.name!r} would be extracted outside of {target}")

@@ -181,7 +181,7 @@ async def test_someone_in_between_hears_no_token(target: Cluster, tmp_path: Path
     middle = await between(liar, (target.config.ports.join, root), tmp_path)
     options = JoinOptions(token=token, remote="", state_dir=tmp_path / "state", run_dir=tmp_path / "run")
     try:
-        with pytest.raises(PermissionDenied, match=r"someone in between. The token was not sent"):
+        with pytest.raises(PermissionDenied, match=r"being intercepted. The token was not sent"):
             await joining._admitted(  # pyright: ignore[reportPrivateUsage]
                 "127.0.0.1", middle.port, pki.parse_token(token), options, "127.0.0.1"
             )

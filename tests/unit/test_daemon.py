@@ -67,8 +67,8 @@ def test_ports_that_are_none(text: str) -> None:
     ("text", "words"),
     [
         ("fd00::1", "IPv4 alone"),
-        ("0.0.0.0", "not an address that others"),
-        ("224.0.0.1", "not an address that others"),
+        ("0.0.0.0", "not an address that other nodes"),
+        ("224.0.0.1", "not an address that other nodes"),
         ("nowhere0", "neither an IP address nor an interface"),
     ],
 )
@@ -134,7 +134,7 @@ def test_a_manager_that_cannot_ask_the_others_leaves_by_force_alone(tmp_path: Pa
         node_id="n1", cluster_id="c1", role="manager", state_dir=str(tmp_path), run_dir=str(tmp_path / "run")
     )
     nodeconfig.save(config)
-    with pytest.raises(Conflict, match="use `--force` to leave all the same"):
+    with pytest.raises(Conflict, match="use `--force` to leave anyway"):
         leaving.leave(tmp_path, tmp_path / "run", force=False)
     assert nodeconfig.load(tmp_path) == config
 

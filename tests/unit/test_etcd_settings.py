@@ -29,8 +29,8 @@ def test_good_versions(version: tuple[int, int, int]) -> None:
     [
         ((2, 3, 8), "no learners"),
         ((3, 3, 25), "no learners"),
-        ((3, 4, 0), "can lose what it has acknowledged"),
-        ((3, 4, 20), "can lose what it has acknowledged"),
+        ((3, 4, 0), "can lose acknowledged writes"),
+        ((3, 4, 20), "can lose acknowledged writes"),
         ((3, 5, 0), "can lose or corrupt"),
         ((3, 5, 5), "can lose or corrupt"),
         ((4, 0, 0), "newer"),

@@ -72,7 +72,7 @@ def test_what_cannot_be_is_refused(
 
 
 def test_no_lab_says_how_to_make_one(tmp_path: Path) -> None:
-    with pytest.raises(PyswarmError, match="no such lab: lab: make one with `pyswarm lab up`"):
+    with pytest.raises(PyswarmError, match="no such lab: lab: create one with `pyswarm lab up`"):
         Lab.load("lab", tmp_path)
 
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from node_agent.health import facts
-from node_agent.health.report import WHILE_ILL, WHILE_WELL, Standing
+from node_agent.health.report import HEALTHY_PERIOD, UNHEALTHY_PERIOD, Standing
 from pyswarm.api.node_commands import Examine
 from pyswarm.host.nodeconfig import NodeConfig
 
@@ -28,11 +28,11 @@ async def test_findings_come_and_go(monkeypatch):
         lambda: NodeConfig(node_id="n", cluster_id="c"),
         SimpleNamespace(now=lambda: now, monotonic=lambda: now),
     )
-    assert await after(WHILE_WELL) == []
+    assert await after(HEALTHY_PERIOD) == []
     assert [each["check"] for each in standing.examine(Examine(now=now))] == ["dns"]
-    assert await after(WHILE_ILL) == await after(WHILE_ILL) == [("dns", False)]
+    assert await after(UNHEALTHY_PERIOD) == await after(UNHEALTHY_PERIOD) == [("dns", False)]
     machine = well
-    assert await after(WHILE_ILL) == []
+    assert await after(UNHEALTHY_PERIOD) == []
     machine = replace(well, programs={"runc": ""})
-    assert await after(WHILE_ILL, offset=-100.0) == [("clock", False)]
-    assert await after(WHILE_WELL) == [("packages", False)]
+    assert await after(UNHEALTHY_PERIOD, offset=-100.0) == [("clock", False)]
+    assert await after(HEALTHY_PERIOD) == [("packages", False)]

@@ -87,7 +87,7 @@ def test_what_is_no_package_is_refused(tmp_path: object) -> None:
         chosen(["missing.deb"], place)
     with pytest.raises(Invalid, match=r"versions 1\.0, 2\.0"):
         chosen(files[1:], place)
-    with pytest.raises(Invalid, match="none of pyswarm's"):
+    with pytest.raises(Invalid, match="not pyswarm packages"):
         chosen(files[:1], place)
     assert dataclasses.asdict(chosen(files[1:2], place))["version"] == "1.0"
 
