@@ -32,7 +32,7 @@ from node_agent.description import describe, subnets_differ
 from node_agent.docker_socket import engine_socket
 from node_agent.docker_socket.docker_relay import DockerRelay
 from node_agent.fence import Fence
-from node_agent.health.report import Standing
+from node_agent.health.report import HealthMonitor
 from node_agent.health.usage import MachineUsage
 from node_agent.identity import Identity, keep_known, with_trust
 from node_agent.images.buildah import Images
@@ -127,7 +127,7 @@ class Agent:
         self._runtime = Conmon(
             self._paths, runtime=config.runtime, driver=config.cgroup_driver, clock=self._clock
         )
-        self._health = Standing(lambda: self._config, self._clock)
+        self._health = HealthMonitor(lambda: self._config, self._clock)
         self._description = replace(
             describe(config, self._runtime.cgroup, cdi.read()), findings=self._health.findings()
         )

@@ -100,14 +100,18 @@ class Machine:
         own = self.directory / "env/bin/python"
         return str(own) if own.exists() else sys.executable
 
+    @property
+    def _interpreter(self) -> list[str]:
+        """`python` as a command. -P keeps a checkout in the working directory from hiding the machine's own version."""
+        return [self.python] if self.python == sys.executable else [self.python, "-P"]
+
     def argv(self, command: Sequence[str]) -> list[str]:
         """Return the command line that runs `command` on this machine. `pyswarm` stands for the machine's own
         installation, or else this one."""
         program, *arguments = command
         if program == "pyswarm":
             # The module's name in 0.1.0, because a machine may run any release (see `environment`).
-            arguments = ["-m", "pyswarm.cli.main", *arguments]
-            program = self.python
+            program, *arguments = [*self._interpreter, "-m", "pyswarm.cli.main", *arguments]
         inside = [f"--net={self.directory / 'net'}", f"--uts={self.directory / 'uts'}"]
         if not self.private_dirs:
             return ["nsenter", *inside, "--", program, *arguments]
@@ -215,7 +219,7 @@ class Machine:
         _call("ip", "link", "set", self.link, "up")
         if not (self.state / "node.json").exists():
             return
-        program = [self.python, "-c", _START, str(self.state)]
+        program = [*self._interpreter, "-c", _START, str(self.state)]
         result = self.exec(*program)
         if result.returncode:
             raise Fatal(f"{self.name}: {result.stderr.strip()}")

@@ -21,7 +21,7 @@ AT_HAND = ("disk", "memory", "certificate")
 """The cheap checks. Only these keep tasks off a node: one that runs containers disproves the other severe findings."""
 
 
-class Standing:
+class HealthMonitor:
     """Keeps the node's current findings. Nameservers and ports are tested only after `doctor` found a problem with
     them."""
 

@@ -600,6 +600,8 @@ class Passed(TypedDict):
     """Round-trip time in seconds; negative if there was no reply."""
     large: bool
     """Whether packets of the link's full MTU also came back."""
+    mtu: NotRequired[int]
+    """The largest MTU that was tried and worked on the path. Nodes of 0.2.0 do not measure it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -29,9 +29,7 @@ def test_a_node_gets_the_new_version_and_a_dependency_it_lacks(
     try:
         first = versions.former_wheel(tmp_path, versions.ROOT / "tests/fixtures/code-0.1.0.tar.xz")
         versions.install(swarm.lab.machines, first, _system_python())
-        with monkeypatch.context() as elsewhere:
-            elsewhere.chdir("/")  # in the checkout, `python -m` would find the current code
-            swarm.init()
+        swarm.init()
         wheel = versions.present_wheel(tmp_path, "9.0", needs="made_up_library")
         library = versions.library_wheel(tmp_path / "index", "made_up_library")
         # Only the command can find the library: the daemons were started without these.

@@ -16,7 +16,7 @@ from pyswarm import __version__
 ROOT = Path(__file__).parents[2]
 FORMER = max((ROOT / "tests/fixtures").glob("code-*.tar.xz"))
 """The code of the version before this one (tests/fixtures/record_code.sh)."""
-_ROOMS = ("cli", "engine_api", "pyswarm", "manager", "node_agent", "compose")
+_ROOMS = ("cli", "engine_api", "pyswarm", "manager", "node_agent", "compose", "web")
 
 
 def former_wheel(directory: Path, code: Path = FORMER) -> Path:

@@ -4,7 +4,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from node_agent.health import facts
-from node_agent.health.report import HEALTHY_PERIOD, UNHEALTHY_PERIOD, Standing
+from node_agent.health.report import HEALTHY_PERIOD, UNHEALTHY_PERIOD, HealthMonitor
 from pyswarm.api.node_commands import Examine
 from pyswarm.host.nodeconfig import NodeConfig
 
@@ -24,7 +24,7 @@ async def test_findings_come_and_go(monkeypatch):
 
     monkeypatch.setattr(facts, "gather", gather)
     monkeypatch.setattr(facts, "at_hand", lambda *_: well)
-    standing = Standing(
+    standing = HealthMonitor(
         lambda: NodeConfig(node_id="n", cluster_id="c"),
         SimpleNamespace(now=lambda: now, monotonic=lambda: now),
     )
