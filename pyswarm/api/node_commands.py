@@ -12,7 +12,7 @@ import typing
 from collections.abc import Mapping, Sequence
 from dataclasses import MISSING, Field, field
 from functools import cache
-from typing import Any, ClassVar, Generic, TypedDict, TypeVar, Union, cast
+from typing import Any, ClassVar, Generic, NotRequired, TypedDict, TypeVar, Union, cast
 
 from pyswarm.api import NodeCommand
 from pyswarm.errors import Invalid

@@ -66,7 +66,7 @@ def test_ports_that_are_none(text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("fd00::1", "IPv4 alone"),
+        ("fd00::1", "only over IPv4"),
         ("0.0.0.0", "not an address that other nodes"),
         ("224.0.0.1", "not an address that other nodes"),
         ("nowhere0", "neither an IP address nor an interface"),

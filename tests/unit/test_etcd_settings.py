@@ -27,8 +27,8 @@ def test_good_versions(version: tuple[int, int, int]) -> None:
 @pytest.mark.parametrize(
     ("version", "reason"),
     [
-        ((2, 3, 8), "no learners"),
-        ((3, 3, 25), "no learners"),
+        ((2, 3, 8), "not support learners"),
+        ((3, 3, 25), "not support learners"),
         ((3, 4, 0), "can lose acknowledged writes"),
         ((3, 4, 20), "can lose acknowledged writes"),
         ((3, 5, 0), "can lose or corrupt"),
