@@ -74,6 +74,6 @@ async def test_a_machine_without_the_link_says_so(lab: Lab) -> None:
     (one, _), lan = lab.machines, _lan("lan7")
     lan.member("a", "web", one, 50)
     await one.call("apply", tables(lan), (), by_id(task("a", lan)))
-    with pytest.raises(Unavailable, match="no link lan7"):
+    with pytest.raises(Unavailable, match="no interface lan7"):
         await one.call("attach", task("a", lan))
     assert await one.call("known") == []
