@@ -1,10 +1,8 @@
-"""What runs where and when: the managers' decisions about tasks, as reconcilers over a view of the state.
+"""The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
 
-`reconcilers` lists them in the order in which they are asked within a round: first what mends the times that all go
-by, then what takes tasks away from nodes and what changes how many there are to be, then the services themselves, then
-what starts by the clock, what moves healthy tasks and what takes records away; last, what replaces the root CA. The
-allocator and the scheduler come after them.
-"""
+`reconcilers` lists them in the order in which they run within a round: clock correction; volumes; eviction from nodes;
+autoscaling; services; cron; rebalancing; garbage collection; and root CA rotation. The allocator and the scheduler run
+after them."""
 
 from __future__ import annotations
 
@@ -30,8 +28,8 @@ __all__ = ["Meter", "TaskUse", "reconcilers"]
 
 
 def reconcilers(use: Mapping[str, TaskUse] | None = None) -> tuple[Reconciler, ...]:
-    """The orchestrator's reconcilers, in order. `use` is what the autoscaler goes by: each task's use of the
-    machine by task id, kept up to date by the caller; without it nothing is scaled."""
+    """Return the orchestrator's reconcilers in order. `use` maps task ids to their resource usage for the autoscaler,
+    and the caller keeps it current. Without it nothing is autoscaled."""
     return (
         ClockSkewReconciler(),
         RejoinedNodes(),

@@ -1,10 +1,9 @@
-"""Autoscaling: replicas that follow use, with the rules of Kubernetes' HorizontalPodAutoscaler.
+"""Autoscaling: adjusts a service's replicas to its usage, by the rules of Kubernetes' HorizontalPodAutoscaler.
 
-Every `PERIOD` the use of each running task is compared with its target; the recommendation is
-ceil(tasks * use / target), the largest over all targets, nothing within 10% of the target. Tasks without
-figures count as idle when it would go up and as at their target when it would go down. Up at once, but at
-most to the double or 4 more; down to the highest recommendation of the last `cooldown` seconds.
-"""
+Every `PERIOD`, each running task's usage is compared with its target. The recommendation is ceil(tasks * usage /
+target), the largest over all targets; a deviation within 10% changes nothing. Tasks without metrics count as idle when
+scaling up, and as on target when scaling down. Scaling up is immediate, but limited to twice the replicas or 4 more.
+Scaling down goes to the highest recommendation of the last `cooldown` seconds."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ STEP = 4
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TaskUse:
-    """What a task used lately, averaged by whoever gathers it over about `PERIOD` seconds."""
+    """A task's recent resource usage, averaged over about `PERIOD` seconds."""
 
     at: float = 0.0
     """Unix time of the last sample."""
@@ -36,17 +35,17 @@ class TaskUse:
 
 
 class Meter(Mapping[str, TaskUse]):
-    """Every task's use, made from the figures that agents report: CPU time becomes the average rate since
-    the task was asked about before, so it covers the time between two looks of the autoscaler."""
+    """Each task's usage, computed from the stats that agents report. CPU time becomes the average rate since the
+    previous lookup of that task, so it covers the time between two autoscaler runs."""
 
     def __init__(self) -> None:
         self.stats: Mapping[str, ContainerStats] = {}
-        """The last figures by task id; whoever gathers them puts its own mapping here."""
+        """The latest stats by task id. The dispatcher puts its own mapping here."""
         self._before: dict[str, ContainerStats] = {}
         self._use: dict[str, TaskUse] = {}
 
     def __getitem__(self, task_id: str) -> TaskUse:
-        if len(self._before) > 2 * len(self.stats):  # nobody asks about tasks that have ended
+        if len(self._before) > 2 * len(self.stats):  # drop the samples of tasks that have exited
             self._before = {id: stats for id, stats in self._before.items() if id in self.stats}
             self._use = {id: use for id, use in self._use.items() if id in self.stats}
         stats = self.stats[task_id]
@@ -65,7 +64,7 @@ class Meter(Mapping[str, TaskUse]):
 
 
 def _between(before: ContainerStats, stats: ContainerStats) -> TaskUse:
-    """The use from one sample to a later one: rates of what is counted, the last figure of what is not."""
+    """Return the usage between two samples: rates for counters, and the later value for gauges."""
     seconds = stats.timestamp - before.timestamp
 
     def rate(counter: str) -> float:
@@ -76,14 +75,13 @@ def _between(before: ContainerStats, stats: ContainerStats) -> TaskUse:
 
 
 STALE = 4 * PERIOD
-"""Seconds after which a task's figures count as missing."""
+"""Seconds after which a task's metrics count as missing."""
 
 
 class Autoscaler:
-    """Sets `autoscale_status` of the services that ask for it. Keys: `("service", id)`.
+    """Sets `autoscale_status` for services with autoscaling. Keys: `("service", id)`.
 
-    `use` maps a task's id to its use; whoever made the mapping keeps it up to date between the rounds.
-    """
+    `use` maps a task's id to its usage; the caller keeps it current between rounds."""
 
     def __init__(self, use: Mapping[str, TaskUse]) -> None:
         self._use = use
@@ -139,7 +137,7 @@ class Autoscaler:
 
 @dataclass(frozen=True, slots=True)
 class _Target:
-    """One figure and what it should be, so that 1.0 is on target."""
+    """One metric and its target value. A ratio of 1.0 is on target."""
 
     kind: str
     value: float
@@ -168,7 +166,7 @@ def _targets(service: Service, spec: Autoscale) -> list[_Target]:
 
 
 def _ratio(figures: list[float | None]) -> float | None:
-    """Average use over target; None when no task has a figure."""
+    """Return the average ratio of usage to target, or None if no task has metrics."""
     known = [figure for figure in figures if figure is not None]
     if not known:
         return None
@@ -177,15 +175,14 @@ def _ratio(figures: list[float | None]) -> float | None:
     if not missing:
         return mean
     filled = (sum(known) + missing * (0.0 if mean > 1.0 else 1.0)) / len(figures)
-    # Filling in may calm the answer, never turn it round.
+    # Substituting for missing metrics may dampen the result, but never reverse its direction.
     return max(1.0, filled) if mean > 1.0 else min(1.0, filled)
 
 
 def _remember(status: AutoscaleStatus, recommended: int, now: float, window: float) -> AutoscaleStatus:
-    """Add the recommendation if it is news, and drop what ended before the window.
+    """Add the recommendation if it has changed, and drop those that ended before the window.
 
-    Each entry holds from its time until that of the next one, so that equal answers cost no write.
-    """
+    Each entry is valid from its time until the next entry's, so an unchanged recommendation causes no write."""
     at, replicas = list(status.at), list(status.replicas)
     if not replicas or replicas[-1] != recommended:
         at.append(now)

@@ -1,8 +1,7 @@
-"""Whether a task of a service's present spec would find a place once another one has gone: by the scheduler's filters.
+"""Checks, with the scheduler's filters, whether a task of a service's current spec would fit on some node.
 
-An update asks before it stops something that runs: nothing goes whose successor would fit nowhere. Tasks that were told
-to stop count as gone, since what they hold is free soon.
-"""
+An update checks this before it stops a running task, and never stops one whose successor would fit nowhere. Tasks that
+have been told to stop are ignored, because their resources will be free soon."""
 
 from __future__ import annotations
 
@@ -21,14 +20,14 @@ from pyswarm.status.tasks import is_global, wanted
 
 
 class CapacityCheck:
-    """Looks for places for one service, with what is on the nodes at one moment."""
+    """Answers capacity questions for one service, from one snapshot of the nodes."""
 
     def __init__(self, context: ServiceContext) -> None:
         self._context = context
         self._elsewhere: dict[Request, Reason | None] = {}
 
     def without(self, slot: Slot) -> Reason | None:
-        """Why no node would take the slot's next task if the present ones were gone; None when one would."""
+        """Return why no node could run the slot's next task even without its current tasks, or None if one could."""
         request = self._request(slot)
         gone = {task.id for task in slot.live}
         for node_id in dict.fromkeys(task.node_id for task in slot.live):
@@ -38,7 +37,7 @@ class CapacityCheck:
         return self.beside(slot)
 
     def beside(self, slot: Slot) -> Reason | None:
-        """Why no node takes one task more, for this slot; None when one does."""
+        """Return why no node can run an additional task for this slot, or None if one can."""
         request = self._request(slot)
         if is_global(self._context.service):
             node = self._context.view.get(Node, slot.node_id)
@@ -58,7 +57,7 @@ class CapacityCheck:
         return no_suitable_node(reasons)
 
     def _request(self, slot: Slot) -> Request:
-        """What the slot's next task will ask for."""
+        """Return the placement request of the slot's next task."""
         task = blank_task(self._context.view, self._context.service, slot=slot.number, node_id=slot.node_id)
         networks = tuple(NetworkAttachment(network_id=wish.target) for wish in task.spec.networks)
         return request_of(replace(task, networks=networks), self._context.view)

@@ -1,14 +1,13 @@
-"""A clock that was set back: what was written before, or by a leader whose clock was ahead, lies in the future.
+"""Corrects stored times that lie in the future, because the clock was set back or a previous leader's clock was ahead.
 
-Left so, restarts, updates, cron jobs and backups would wait until that time has come, and a slot would take a task that
-has ended for its newest. So all that was written in the future is moved back together, until the last of it lies in the
-present: what came after what, and how long after, stays as it was.
+Otherwise restarts, updates, cron jobs and backups would wait until that time, and a slot would mistake an exited task
+for its newest. All future times are moved back by the same amount, until the latest one is now, so their order and
+intervals are kept.
 
-When jobs ran last stays as it is for a while: a machine without a clock of its own boots with a time that is behind,
-and would run them twice once that is set.
+A job's last run time is left unchanged for a while. A machine without a hardware clock boots with a time in the past,
+and would run the job twice once its clock is set.
 
-Asked when a leader starts, and by the controller when its clock was set back. Keys: `("clock", "")`.
-"""
+This runs when a leader starts, and when the controller sees the clock go back. Keys: `("clock", "")`."""
 
 from __future__ import annotations
 
@@ -19,13 +18,13 @@ from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Object, Service, Task, Volume
 
 SETTLED = 600.0
-"""Seconds after which a clock is taken to be right."""
+"""Seconds after which the clock is assumed to be correct."""
 _KEY: Key = ("clock", "")
 _Move = Callable[[float], float]
 
 
 class ClockSkewReconciler:
-    """Keeps the store's times from lying ahead."""
+    """Moves stored times that lie in the future back to the present."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         return ()
@@ -45,7 +44,7 @@ class ClockSkewReconciler:
 
 
 def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) -> None:
-    """Let the jobs that ran last in the future have run now, once the clock has told the same time for a while."""
+    """Reset job run times that lie in the future to now, once the clock has been stable for `SETTLED` seconds."""
     for service in view.services():
         job = service.job_status
         if job is None or max(job.last_execution, job.scheduled_since) <= now:
@@ -63,7 +62,7 @@ def _let_jobs_run(view: View, changed: Collection[str], plan: Plan, now: float) 
 
 
 def moved(obj: Object, back: _Move) -> Object:
-    """The object with all times that tell when something happened as `back` has them."""
+    """Return the object with `back` applied to each of its timestamps."""
     obj = replace(obj, meta=replace(obj.meta, created_at=back(obj.meta.created_at)))
     match obj:
         case Node():
@@ -94,7 +93,8 @@ def _service(service: Service, back: _Move) -> Service:
 
 
 def _task(task: Task, back: _Move) -> Task:
-    """Its restart's delay is over so long after now as it was after the task was written."""
+    """Apply `back` to the task's timestamps. Its remaining restart delay stays what it was when the task was
+    written."""
     status = replace(
         task.status,
         timestamp=back(task.status.timestamp),

@@ -1,9 +1,7 @@
-"""Old versions of secrets and configs: collected when neither a service, nor its way back, nor a task needs
-them.
+"""Deletes old versions of secrets and configs once no service, rollback spec or task needs them.
 
-A stack whose file changed gets a new version of the object, under a name of its own and with the label
-`pyswarm.version-of`; its services refer to it and roll. Keys: `("secret", id)`, `("config", id)`.
-"""
+When a stack's file changes, the deploy creates a new version of the object, with its own name and the label
+`pyswarm.version-of`, and updates the services to it. Keys: `("secret", id)`, `("config", id)`."""
 
 from __future__ import annotations
 
@@ -66,17 +64,17 @@ def _references(service: Service) -> list[Key]:
 
 
 def base_name(obj: Secret | Config) -> str:
-    """What it is a version of; the first one has that name itself."""
+    """Return the name that all versions of the object share. The first version has that name itself."""
     return obj.spec.labels.get(VERSION_OF_LABEL, obj.spec.name)
 
 
 def versions(view: View, kind: type[_File], name: str) -> list[_File]:
-    """All that are versions of this name, the oldest first."""
+    """Return all versions of a name, oldest first."""
     return sorted((o for o in view.all(kind) if base_name(o) == name), key=lambda o: o.meta.created_at)
 
 
 def _in_its_stack(view: View, obj: Secret | Config) -> list[Secret | Config]:
-    """Its versions, itself among them."""
+    """Return all versions of the object in its stack, including itself."""
     stack = obj.spec.labels.get(STACK_LABEL)
     return [o for o in versions(view, type(obj), base_name(obj)) if o.spec.labels.get(STACK_LABEL) == stack]
 
@@ -88,7 +86,7 @@ def _siblings(view: View, obj: Secret | Config) -> list[Key]:
 
 
 def _superseded(view: View, obj: Secret | Config) -> bool:
-    """Whether a newer version is there. Objects that no stack made are their owner's to remove."""
+    """Return whether a newer version exists. Objects that were not created by a stack are never collected."""
     if STACK_LABEL not in obj.spec.labels:
         return False
     age = (obj.meta.created_at, obj.id)
@@ -96,7 +94,7 @@ def _superseded(view: View, obj: Secret | Config) -> bool:
 
 
 def in_use(view: View, obj: Secret | Config) -> bool:
-    """Whether a service, its previous spec or a task that has not ended refers to it."""
+    """Return whether a service, its previous spec, or a task that has not exited refers to the object."""
     key = _key(obj)
     users = view.services_with_secret if isinstance(obj, Secret) else view.services_with_config
     if users(obj.id) or any(key in _of_spec(s.previous_spec) for s in view.services()):

@@ -1,9 +1,9 @@
-"""Nodes that cannot keep their tasks: down, drained, gone, or no longer what the tasks ask for.
+"""Evicts tasks from nodes that are down, drained or removed, or that no longer meet the tasks' requirements.
 
-Keys: `("node", id)`, of all nodes that a service's tasks are on when other constraints count for them.
-A task that has to leave gets desired state SHUTDOWN; its service then gives its slot another one. Tasks of a
-node that is gone, or down for a day, are ORPHANED: nobody will ever hear of them again.
-"""
+An evicted task gets the desired state SHUTDOWN, and its service then creates a successor. Tasks on a node that was
+removed, or has been down for a day, become ORPHANED: no further status is expected for them.
+
+Keys: `("node", id)`. When a service's constraints change, all nodes that have its tasks are checked."""
 
 from __future__ import annotations
 
@@ -38,20 +38,23 @@ ORPHAN_AFTER = 86_400.0
 
 
 class ConstraintEnforcer:
-    """Takes tasks off nodes that they may not be on."""
+    """Evicts tasks from nodes on which they may not stay."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
         obj = change.obj
         if isinstance(obj, Node):
             return () if same_for_placement(change) else (("node", obj.id),)
-        if isinstance(before, Service) and isinstance(after, Service) and _ruled_anew(before, after):
+        if isinstance(before, Service) and isinstance(after, Service) and _constraints_changed(before, after):
             return [
                 ("node", id)
                 for id in sorted({t.node_id for t in view.tasks_of_service(after.id) if t.node_id})
             ]
         if isinstance(before, Volume):
-            return [("node", id) for id in _left(view, before, after if isinstance(after, Volume) else None)]
+            return [
+                ("node", id)
+                for id in _nodes_affected_by(view, before, after if isinstance(after, Volume) else None)
+            ]
         if isinstance(after, Volume) and after.node_id:
             return [("node", id) for id in _readers_before(view, after)]
         if isinstance(before, Task) and live(before) and not _live(after):
@@ -89,16 +92,16 @@ class ConstraintEnforcer:
         return plan
 
 
-def _ruled_anew(before: Service, after: Service) -> bool:
-    """Whether other constraints count for the service's tasks now: they were changed, or the update that was to
-    bring the tasks to them in turn has come to its end."""
+def _constraints_changed(before: Service, after: Service) -> bool:
+    """Return whether different constraints now apply to the service's tasks: the constraints were changed, or the
+    update that was rolling them out has changed state."""
     former, present = before.update_status, after.update_status
     ended = (former.state if former is not None else "") != (present.state if present is not None else "")
     return ended or before.spec.task.placement != after.spec.task.placement
 
 
-def _left(view: View, before: Volume, after: Volume | None) -> list[str]:
-    """Ids of the nodes whose tasks may have to go: the volume is not on them any more, or its move went on or ended."""
+def _nodes_affected_by(view: View, before: Volume, after: Volume | None) -> list[str]:
+    """Return the ids of the nodes whose tasks may need eviction, because the volume's home or its move has changed."""
     if after is None or after.node_id in ("", before.node_id):
         same = after is not None and after.move == before.move
         return [before.node_id] if before.node_id and not same else []
@@ -110,7 +113,7 @@ def _left(view: View, before: Volume, after: Volume | None) -> list[str]:
 
 
 def _readers_before(view: View, volume: Volume) -> list[str]:
-    """Ids of the nodes with tasks that have had the volume since before somebody wrote to it, and so got it a home."""
+    """Return the ids of other nodes whose tasks mounted the volume before its first writer gave it a home node."""
     tasks = (t for s in view.services_with_volume(volume.spec.name) for t in view.tasks_of_service(s.id))
     return sorted({t.node_id for t in tasks if t.node_id and t.node_id != volume.node_id})
 
@@ -120,7 +123,7 @@ def _live(after: object) -> bool:
 
 
 def _on_drained_node(view: View, task: Task) -> bool:
-    """Whether the task stays on its node only until its successor, which has just ended, would have run."""
+    """Return whether the task is live on a drained node. It was only kept there until its successor would run."""
     node = view.get(Node, task.node_id) if live(task) else None
     return node is not None and node.empties
 
@@ -166,11 +169,10 @@ def _leave_down_node(plan: Plan, key: Key, node: Node, tasks: Iterable[Task], no
 
 
 def misplaced(view: View, node: Node, tasks: Iterable[Task], now: float) -> list[Task]:
-    """Tasks that are on the node and that its constraints, CPU, memory or generic resources cannot bear.
+    """Return the node's tasks that violate their constraints or exceed its CPU, memory or generic resources.
 
-    A task is held against the placement its service asks for now, not the one it was made with. The tasks
-    that have been there longest keep their resources.
-    """
+    A task is checked against its service's current placement, not the one it was created with. The oldest tasks keep
+    their resources."""
     cpus = node.description.resources.nano_cpus
     memory = node.description.resources.memory
     named, counted = _generic_of(node)
@@ -195,7 +197,7 @@ def misplaced(view: View, node: Node, tasks: Iterable[Task], now: float) -> list
 
 
 def _has_volumes(view: View, node: Node, task: Task) -> bool:
-    """Whether none of the task's volumes is bound to another node."""
+    """Return whether all of the task's volumes that have a home node are on this node."""
     return all(node_id == node.id for _, node_id in Homes(view).of(task))
 
 
@@ -221,31 +223,31 @@ def _has_generic(
 def _meets_constraints(view: View, node: Node, task: Task, now: float) -> bool:
     service = view.get(Service, task.service_id)
     if service is not None and is_global(service):
-        return True  # the global modes decide about their nodes themselves
+        return True  # global services check their own nodes
     placement = service.spec.task.placement if service is not None else task.spec.placement
     if node_matches(placement.constraints, node):
         return True
-    # The update to the service's new constraints is going to move it; its own must hold until then. A job's run
-    # ends under those that it began with.
+    # The update to the new constraints will move the task; until then its own constraints apply. A job's run finishes
+    # under the constraints that it started with.
     return (
         service is not None
         and task.spec_version != service.spec_version
-        and (is_job(service) or _rolled_out_in_turn(service, now) or _followed(view, service, task))
+        and (is_job(service) or _rollout_pending(service, now) or _has_successor(view, service, task))
         and node_matches(task.spec.placement.constraints, node)
     )
 
 
-def _rolled_out_in_turn(service: Service, now: float) -> bool:
-    """Whether an update is, or is about to be, what brings the service's tasks to its present spec. Without one
-    all of them met the present constraints when these came, and it is the node that has changed."""
+def _rollout_pending(service: Service, now: float) -> bool:
+    """Return whether an update is moving, or is about to move, the service's tasks to its current spec. If not, all
+    tasks met the current constraints when those were set, so it is the node that has changed."""
     if service.update_status is None:
         return service.meta.updated_at >= now
     return service.update_status.state in (*ACTIVE_UPDATE, *PAUSED_UPDATE)
 
 
-def _followed(view: View, service: Service, task: Task) -> bool:
-    """Whether the slot has a task of the service's present spec: this one stays until that runs, or because it
-    failed."""
+def _has_successor(view: View, service: Service, task: Task) -> bool:
+    """Return whether the slot has a task of the service's current spec. The old task stays until that one runs, and
+    also if that one has failed."""
     placement = service.spec.task.placement
     return any(
         other.spec.placement == placement and same_work(other, service.spec)

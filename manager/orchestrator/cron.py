@@ -1,9 +1,7 @@
-"""Cron jobs: jobs whose next iteration begins by the clock.
+"""Cron jobs: starts a job's next iteration on its schedule.
 
-Late starts follow Kubernetes' CronJob: however many times were missed, the latest of them alone is made up
-for, if it is not older than `starting_deadline`; with `concurrency: forbid` a run that is due waits for the
-one before it, under the same deadline.
-"""
+Late starts follow Kubernetes' CronJob. Of all missed runs only the latest is caught up, and only if it is not older
+than `starting_deadline`. With `concurrency: forbid`, a due run waits for the previous one under the same deadline."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ from pyswarm.validation.schedules import parse
 
 
 class CronOrchestrator:
-    """Begins the iterations of cron jobs. Keys: `("service", id)`."""
+    """Starts the iterations of cron jobs. Keys: `("service", id)`."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -51,7 +49,7 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
     try:
         schedule = parse(cron.schedule, cron.time_zone)
     except Invalid:
-        return  # the control API refuses it; one that came in otherwise never runs
+        return  # the control API refuses an invalid schedule; one that is stored anyway never runs
     job = service.job_status or JobStatus()
     last = max(job.last_execution, job.scheduled_since) or service.meta.created_at or now
     due = schedule.latest_until(last, now)

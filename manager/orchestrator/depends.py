@@ -1,18 +1,16 @@
-"""depends_on, decided by the managers: what a task must wait for before it may start.
+"""Evaluates `depends_on`: which dependencies a task must wait for before it may start.
 
-A dependency on a service counts as met when
+A dependency is met when:
 
-- `service_started`: a task of its present spec has been started,
-- `service_healthy`: a task of its present spec is RUNNING (a task with a health check becomes RUNNING by its
-  first healthy answer) and not unhealthy,
-- `service_completed_successfully`: each of its slots (a job: all completions of its present iteration) ended
-  with success, with the present spec.
+- `service_started`: a task of its current spec has been started;
+- `service_healthy`: a task of its current spec is RUNNING and not unhealthy (a task with a health check becomes
+  RUNNING at its first successful check);
+- `service_completed_successfully`: every slot has completed successfully with the current spec (for a job: all
+  completions of its current iteration).
 
-One that is to have no replicas is not waited for, as with docker compose: nobody is going to start it.
-
-While an update of the dependency is paused, tasks of its older spec count too: nobody is going to replace
-them. Only the start of a task waits; nothing is stopped because a dependency went away.
-"""
+As in Docker Compose, a dependency with zero replicas is not waited for. While a dependency's update is paused, tasks of
+its previous spec count too, because they are not going to be replaced. Dependencies only delay a task's start: no task
+is stopped because a dependency went away."""
 
 from __future__ import annotations
 
@@ -55,21 +53,21 @@ def _unmet(view: View, dep: Dependency) -> Reason | None:
 def met(view: View, service: Service, dep: Dependency) -> bool:
     if dep.condition == "service_completed_successfully":
         return completed(view, service)
-    tasks = _present(view, service)
+    tasks = _current_tasks(view, service)
     if dep.condition == "service_healthy":
         return any(running(t) and t.status.health != "unhealthy" for t in tasks if wanted(t))
     return any(_started(t) for t in tasks)
 
 
 def failed(view: View, service: Service, dep: Dependency) -> bool:
-    """Whether an optional dependency has been tried and did not get there."""
-    states = {t.status.state for t in _present(view, service)}
+    """Return whether an optional dependency was started and failed to meet its condition."""
+    states = {t.status.state for t in _current_tasks(view, service)}
     if dep.condition != "service_completed_successfully" and TaskState.RUNNING in states:
         return False
     return bool(states & {TaskState.FAILED, TaskState.REJECTED})
 
 
-def _present(view: View, service: Service) -> Iterable[Task]:
+def _current_tasks(view: View, service: Service) -> Iterable[Task]:
     tasks = [t for t in view.tasks_of_service(service.id) if t.desired_state != TaskState.REMOVE]
     if is_job(service):
         return tasks_of_iteration(tasks, iteration_of(service))
@@ -87,7 +85,7 @@ def _started(task: Task) -> bool:
 
 
 def completed(view: View, service: Service) -> bool:
-    """Whether the service, a job or a one-shot, has done all its work with success."""
+    """Return whether a job or one-shot service has completed all its work successfully."""
     if is_job(service):
         return job_complete(view, service)
     newest: dict[str, Task] = {}

@@ -1,10 +1,9 @@
-"""Leaving a drained node without a gap.
+"""Moves tasks off a drained node without downtime.
 
-A service whose update order is `start-first` says that two tasks of a slot may run side by side. So when its node is
-drained, the successor comes first (`rollout="moving"`), and the old task is told to go when that runs (see
-`slots.settle`). The drain wins over the service: when no node can take the successor, when it fails, or when it does
-not run within PATIENCE, the old task goes all the same. All other tasks go at once, as with Swarm.
-"""
+The update order `start-first` means that two tasks of a slot may run concurrently. When such a task's node is drained,
+its successor is started first (`rollout="moving"`), and the old task is stopped once the successor runs (see
+`slots.settle`). The old task is stopped anyway if no node can run the successor, if the successor fails, or if it is
+not running within PATIENCE. All other tasks are stopped immediately, as in Swarm."""
 
 from __future__ import annotations
 
@@ -19,13 +18,13 @@ from pyswarm.specs import update_config
 from pyswarm.status.tasks import SELF_ENDED, age_order, live, running, slot_key
 
 PATIENCE = 60.0
-"""Seconds that a successor has to get RUNNING."""
+"""Seconds within which a successor must reach RUNNING."""
 LOOK = 1.0
-"""Seconds between looks at successors on their way."""
+"""Seconds between checks on successors that are starting."""
 
 
 def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
-    """The tasks of a drained node that stay for now, each with a successor on its way (which the plan makes)."""
+    """Return the ids of a drained node's tasks that keep running for now, and add their successors to the plan."""
     staying: set[str] = set()
     for task in sorted(tasks, key=age_order):
         service = view.get(Service, task.service_id)
@@ -42,7 +41,7 @@ def moved_first(plan: Plan, view: View, key: Key, node: Node, tasks: Iterable[Ta
 
 
 def _overlaps(view: View, service: Service) -> bool:
-    """Whether two tasks of a slot may run side by side."""
+    """Return whether two tasks of a slot may run concurrently."""
     return (
         service.spec.mode.kind == "replicated"
         and update_config(service.spec.update).order == "start-first"
@@ -58,19 +57,20 @@ def _heirs(slot: Slot, task: Task, node: Node) -> list[Task]:
 def _may_stay(slot: Slot, task: Task, node: Node, now: float) -> bool:
     heirs = _heirs(slot, task, node)
     if heirs:
-        return any(_on_its_way(heir, now) for heir in heirs)
+        return any(_still_starting(heir, now) for heir in heirs)
     failed = (t for t in slot.tasks if t.rollout == "moving" and t.status.state in SELF_ENDED)
     return all(t.meta.created_at + PATIENCE <= now for t in failed)
 
 
-def _on_its_way(heir: Task, now: float) -> bool:
-    """Not running yet, but to be expected; who has no node and an error has found none."""
+def _still_starting(heir: Task, now: float) -> bool:
+    """Return whether the successor is still expected to start. One with an error and no node could not be placed."""
     lost = not heir.node_id and heir.status.err
     return not running(heir) and not lost and now < heir.meta.created_at + PATIENCE
 
 
 def _as_drained(slot: Slot, node: Node) -> Slot:
-    """The slot when what does not run yet on the node has been told to stop: an heir starts after that, too."""
+    """Return the slot as it will be once the node's tasks that are not yet running have been told to stop. The
+    successor waits for those too."""
     tasks = [
         replace(t, desired_state=TaskState.SHUTDOWN)
         if live(t) and t.node_id == node.id and not running(t)

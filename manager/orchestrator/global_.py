@@ -21,13 +21,14 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def lacking(context: ServiceContext, slots: Container[str]) -> list[Slot]:
-    """Empty slots for the nodes that are to have a task and have none of these."""
+    """Return an empty slot for each node that should run a task and is not among `slots`."""
     every = ((node, Slot.empty(context.service, node_id=node.id)) for node in context.view.nodes())
     return [slot for node, slot in every if slot.key not in slots and takes_new_tasks(node, context.service)]
 
 
 def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
-    """Settle one node's copy; False when the node is to have none (any more) or takes no new task."""
+    """Reconcile the service's slot on one node. Returns False if the node should have no task or accepts no new
+    ones."""
     node = context.view.get(Node, slot.node_id)
     if node is None:
         context.remove(slot)
@@ -38,7 +39,7 @@ def reconcile_node(context: ServiceContext, slot: Slot) -> bool:
     if not takes_new_tasks(node, context.service):
         end(context, slot)
         if any(task.status.state >= TaskState.ASSIGNED for task in slot.live):
-            release(context, slot)  # what the node has got already may start: its predecessor is gone
+            release(context, slot)  # a task that is already assigned may start once its predecessor is gone
         return False
     if slot.tasks:
         settle(context, slot)

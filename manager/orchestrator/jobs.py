@@ -1,10 +1,8 @@
-"""Jobs: tasks that are to complete, so many times (replicated) or once on every node (global).
+"""Jobs: tasks that run to completion, a number of times (replicated) or once on every node (global).
 
-A job runs in iterations. A new one begins when the task spec changed since the tasks of the present one were
-made, when a user asks (`force_update`), or by the clock (see cron.py). Slots are numbered 1 to
-total_completions; a failed task is followed by another in its slot as the restart policy says, and one that
-failed for good leaves the job incomplete.
-"""
+A job runs in iterations. A new iteration starts when the task spec changes, when a user forces an update, or on the
+job's schedule (see `cron`). Slots are numbered from 1 to `total_completions`. A failed task is retried in its slot
+according to the restart policy; if it fails permanently, the job stays incomplete."""
 
 from __future__ import annotations
 
@@ -42,12 +40,12 @@ def reconcile(context: ServiceContext) -> None:
         if iteration == current:
             continue
         if busy(iterations[iteration]):
-            _go_on(context, iterations[iteration], new=False)
+            _run_iteration(context, iterations[iteration], new=False)
             continue
         for slot in group(_kept(context, iterations[iteration])).values():
-            end(context, slot)  # the last of a former run has ended: nothing follows it any more
+            end(context, slot)  # an earlier run has finished, and its tasks get no successors
     if due(context.service):
-        _go_on(context, iterations.get(current, []), new=True)
+        _run_iteration(context, iterations.get(current, []), new=True)
 
 
 def _kept(context: ServiceContext, tasks: Sequence[Task]) -> list[Task]:
@@ -63,7 +61,8 @@ def by_iteration(tasks: Sequence[Task]) -> dict[int, list[Task]]:
 
 
 def _outdated(context: ServiceContext, tasks: Sequence[Task]) -> bool:
-    """Whether the job was changed since this iteration's tasks were made (cron jobs wait for their time)."""
+    """Return whether the job has changed since this iteration's tasks were created. A cron job waits for its next
+    run."""
     return context.service.spec.cron is None and any(not context.clean(task) for task in tasks)
 
 
@@ -75,8 +74,8 @@ def _next_iteration(context: ServiceContext) -> None:
 def old_iterations_to_remove(
     context: ServiceContext, iterations: Mapping[int, Sequence[Task]], current: int
 ) -> list[int]:
-    """All former iterations; of a cron job those that are over and beyond its history, and running ones
-    unless it allows them beside the new one."""
+    """Return the earlier iterations to remove. For a plain job these are all. For a cron job they are finished runs
+    beyond its history limit, and active runs if its concurrency is `replace`."""
     cron = context.service.spec.cron
     former = sorted((i for i in iterations if i != current), reverse=True)
     if cron is None:
@@ -94,7 +93,7 @@ def old_iterations_to_remove(
     return remove
 
 
-def _go_on(context: ServiceContext, tasks: Sequence[Task], new: bool) -> None:
+def _run_iteration(context: ServiceContext, tasks: Sequence[Task], new: bool) -> None:
     slots = group(_kept(context, tasks))
     if is_global(context.service):
         _global(context, slots, new)
@@ -108,7 +107,7 @@ def _replicated(context: ServiceContext, slots: dict[str, Slot], new: bool) -> N
         if slot.number > mode.total_completions and slot.live:
             context.remove(slot)
         elif completed(slot):
-            context.shut_down(slot)  # a lost node came back and had done the work after all
+            context.shut_down(slot)  # a lost node has returned with the slot completed
         else:
             settle(context, slot)
     if not new:
@@ -126,7 +125,7 @@ def _replicated(context: ServiceContext, slots: dict[str, Slot], new: bool) -> N
 
 
 def delayed(context: ServiceContext, slot: Slot) -> bool:
-    """Whether the slot is between a task that failed and the next one."""
+    """Return whether the slot is in the restart delay after a failed task."""
     newest = slot.newest
     return newest is not None and newest.not_before > context.now and should_restart(newest, context.service)
 

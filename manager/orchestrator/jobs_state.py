@@ -1,4 +1,4 @@
-"""How far a job is: read by the jobs themselves, by cron and by what depends on a job."""
+"""Queries about a job's progress, used by jobs, cron and `depends_on`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pyswarm.validation.constraints import takes_new_tasks
 
 
 def due(service: Service) -> bool:
-    """Whether the present iteration is to run at all: a cron job's iteration 0 is not."""
+    """Return whether the current iteration should run. A cron job's iteration 0 does not."""
     return service.spec.cron is None or iteration_of(service) > 0
 
 
@@ -20,7 +20,7 @@ def tasks_of_iteration(tasks: Iterable[Task], iteration: int) -> list[Task]:
 
 
 def job_complete(view: View, service: Service) -> bool:
-    """Whether every completion of the present iteration is there."""
+    """Return whether the current iteration has all its completions."""
     if not due(service):
         return False
     tasks = tasks_of_iteration(view.tasks_of_service(service.id), iteration_of(service))
@@ -33,5 +33,5 @@ def job_complete(view: View, service: Service) -> bool:
 
 
 def busy(tasks: Iterable[Task]) -> bool:
-    """Whether anything of these is still going on."""
+    """Return whether any of the tasks is still live."""
     return any(live(t) for t in tasks)

@@ -1,12 +1,10 @@
-"""Takes records away: tasks that are told to go and have gone, history beyond the limit, removed services.
+"""Deletes records: removed tasks that have stopped, task history beyond the limit, and removed services.
 
-Keys: `("slot", slot_key)` for one slot's history, `("service", id)` for a service that is (being) removed, or is to go
-with its only task (`docker run --rm`).
-(Removed networks are the allocator's.)
+A node that is down does not delay a service's removal. Its tasks stay on record, and keep their resources, until the
+node returns and stops them. Removed networks are deleted by the allocator.
 
-A node that is down holds up no removal: the service goes without its word. What it was told to stop stays on
-record, and keeps what it has there, until the node is back and has stopped it.
-"""
+Keys: `("slot", slot_key)` for one slot's history; `("service", id)` for a service that is being removed, or that is
+removed when its only task exits (`docker run --rm`)."""
 
 from __future__ import annotations
 
@@ -19,11 +17,11 @@ from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
 from pyswarm.status.tasks import age_order, ended_at, lost, slot_key, wanted
 
 LINGER = 10.0
-"""Seconds that a container made by hand is there after its end, so that whoever waits for it learns how it ended."""
+"""Seconds for which a `--rm` container is kept after it exits, so that waiting clients can read its exit code."""
 
 
 class TaskReaper:
-    """Deletes what nobody needs to see any more."""
+    """Deletes task and service records that are no longer needed."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -62,7 +60,7 @@ class TaskReaper:
 
 
 def reapable(task: Task) -> bool:
-    """Whether the record may go as soon as it is not wanted: it ended, or it never came to a node's care."""
+    """Return whether the task's record can be deleted once it is unwanted: it has exited, or was never assigned."""
     return not alive(task.status.state) or task.status.state < TaskState.ASSIGNED
 
 
@@ -74,12 +72,12 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     elif change.after is not None and (
         change.before is None or not wanted(task) or not alive(task.status.state)
     ):
-        keys.append(("slot", slot_key(task)))  # a new task makes history of the one before it
+        keys.append(("slot", slot_key(task)))  # a new task turns its predecessor into history
     return keys
 
 
 def _removed_on(view: View, node: Node) -> list[Key]:
-    """The services that are being removed, and whose removal need not wait for the node any more."""
+    """Return the keys of the services whose removal no longer needs to wait for this node."""
     services = {task.service_id: view.get(Service, task.service_id) for task in view.tasks_of_node(node.id)}
     return [
         ("service", id) for id, service in services.items() if service is not None and service.pending_delete
@@ -96,14 +94,14 @@ def _limit_changed(change: Changed) -> bool:
 
 
 def _dismiss_service(view: View, service_id: str, plan: Plan, gone: dict[str, None]) -> None:
-    """Tell a removed service's tasks to go, delete those that have gone, and in the end the record."""
+    """Mark a removed service's tasks for removal, delete those that have stopped, and finally delete the service."""
     service = view.get(Service, service_id)
     if service is not None and not service.pending_delete:
         return
     left = False
     for task in view.tasks_of_service(service_id):
         if not task.service_id:
-            continue  # an attachment that is not a service's
+            continue  # a network attachment, which belongs to no service
         if reapable(task):
             plan.delete(task)
             gone[task.id] = None
@@ -116,7 +114,7 @@ def _dismiss_service(view: View, service_id: str, plan: Plan, gone: dict[str, No
 
 
 def _expire(view: View, service_id: str, plan: Plan, now: float) -> None:
-    """Remove a service that is to go when its task has ended."""
+    """Remove a `--rm` container's service once its task has exited."""
     service = view.get(Service, service_id)
     if service is None or service.pending_delete or service.spec.standalone != "remove":
         return
@@ -145,7 +143,7 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
     newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     limit = view.settings.task_history_limit
     if limit == 0 and newest is not None and newest.layer:
-        limit = 1  # its node keeps the files of a container for as long as it knows of a run
+        limit = 1  # a node keeps a standalone container's files only while one of its tasks is on record
     if limit < 0:
         return
     past = sorted((t for t in history if t is not newest), key=lambda t: (ended_at(t), age_order(t)))
@@ -154,8 +152,8 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
 
 
 def _proves_completion(task: Task, slot: Iterable[Task]) -> bool:
-    """Whether a job's slot would be done again without this record: its node was held for lost, and a later task of the
-    same run was stopped when it came back with the work done."""
+    """Return whether a job's slot would run again without this record. That happens when its node was marked down,
+    returned with the task completed, and a later task of the same iteration was stopped for that."""
     return (
         task.job_iteration is not None
         and task.status.state == TaskState.COMPLETE

@@ -1,13 +1,12 @@
-"""Gentle rebalancing: healthy tasks move, few at a time, to nodes that came up or joined.
+"""Gentle rebalancing: moves healthy tasks, a few at a time, to nodes that have joined or returned.
 
-Off unless the service or the cluster says `gentle`. A move is start-first: the slot gets a second task
-(`rollout="moving"`), which the scheduler places as any other; when it runs, the first one is shut down (see
-`slots.settle`). A service is moved only while all of it runs and no update goes on, from the node that would
-lose a task first to one that has at least two fewer and can take it. A slot with volumes of its own is moved by these:
-they are copied while it runs, and it follows them (see `moves`).
+It is off unless the service or the cluster sets `gentle`. A move is start-first: the slot gets a second task
+(`rollout="moving"`), and the old one is stopped once that runs (see `slots.settle`). A service is rebalanced only while
+all its tasks run and no update is in progress. A task moves from the node that would lose one first when scaling down,
+to a node that has at least two fewer and room for it. A slot with its own volumes moves with them: they are copied
+while the task runs, and the task follows (see `volume_migration`).
 
-The one key is `("cluster", "rebalance")`.
-"""
+The only key is `("cluster", "rebalance")`."""
 
 from __future__ import annotations
 
@@ -29,13 +28,13 @@ KEY: Key = ("cluster", "rebalance")
 MOVES_PER_SERVICE = 1
 MOVES_PER_CLUSTER = 2
 QUIET = 10.0
-"""Seconds that nodes must have been as they are before anything moves."""
+"""Seconds since the last change of a node's state before any task is moved."""
 PATIENCE = 300.0
-"""Seconds that a move may take before it is called off."""
+"""Seconds after which an unfinished move is cancelled."""
 
 
 class Rebalancer:
-    """Moves tasks where they would be placed today."""
+    """Moves tasks to the nodes on which the scheduler would place them now."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after, obj = change.before, change.after, change.obj
@@ -79,7 +78,7 @@ class Rebalancer:
 
 
 def gentle(view: View, service: Service) -> bool:
-    """Whether the service's healthy tasks may be moved."""
+    """Return whether the service's healthy tasks may be rebalanced."""
     return (
         (service.spec.rebalance or view.settings.rebalance) == "gentle"
         and service.spec.mode.kind == "replicated"
@@ -93,7 +92,7 @@ def _any_gentle(view: View) -> bool:
 
 
 class _Balance:
-    """One service's spread over the nodes."""
+    """The rebalancing state of one service."""
 
     def __init__(self, context: ServiceContext) -> None:
         self.context = context
@@ -111,26 +110,26 @@ class _Balance:
             for slot in self.slots
             if slot.live and context.service.spec.volumes_per_slot
         )
-        """Slots whose volumes are on their way."""
+        """The number of slots whose volumes are being moved."""
         self.leaving: Sequence[Volume] = ()
-        """Volumes that begin to move."""
+        """The volumes whose move this plan starts."""
         self.unsettled = bool(self.under_way)
-        """Whether it is worth to look again soon."""
+        """Whether the service should be checked again soon."""
 
     @property
     def under_way(self) -> int:
-        """Slots that are on their way to another node."""
+        """The number of slots that are moving to another node."""
         return len(self.moves) + self._copied
 
     def call_off_late_moves(self) -> None:
-        """A move that does not get there must not hold up the others for ever."""
+        """Cancel moves that have taken too long, so that they do not block other moves."""
         late = [(s, t) for s, t in self.moves if t.meta.created_at + PATIENCE <= self.context.now]
         for slot, task in late:
             self.context.say(slot, task, TaskState.SHUTDOWN)
         self.moves = [move for move in self.moves if move not in late]
 
     def move_one(self) -> bool:
-        """Begin the move that helps most; False when none helps, or the service is not at rest."""
+        """Start the most useful move. Returns False if no move helps, or the service is not stable."""
         if updating(self.context.service):
             return False
         if any(len(slot.live) != 1 or not running(slot.live[0]) for slot in self.slots):
@@ -150,7 +149,7 @@ class _Balance:
         return True
 
     def _best_move(self) -> tuple[Slot, Node] | None:
-        """The slot to move and the node to move it to, which the scheduler has only to confirm."""
+        """Return the slot to move and its target node, which the scheduler only has to confirm."""
         view, service = self.context.view, self.context.service
         tasks = [slot.live[0] for slot in self.slots]
         by_task = {slot.live[0].id: slot for slot in self.slots}
@@ -166,12 +165,12 @@ class _Balance:
                     continue
                 if _fits(view, task, node):
                     return by_task[task.id], node
-                self.unsettled = True  # nobody says when there is room
+                self.unsettled = True  # no event signals that room has become free
         return None
 
 
 class _Spread:
-    """How a service's tasks lie over the branches of its preferences and over the nodes."""
+    """Counts a service's tasks per node and per branch of its placement preferences."""
 
     def __init__(self, view: View, service: Service, tasks: Sequence[Task]) -> None:
         self._preferences = [p.spread_descriptor for p in service.spec.task.placement.preferences]
@@ -185,7 +184,7 @@ class _Spread:
                     self._in_branch[branch] += 1
 
     def _branches(self, node: Node) -> list[tuple[str, ...]]:
-        """The node's place in the preference tree: each branch from the top, then the one below it."""
+        """Return the node's branches in the preference tree, from the top level down."""
         values = branches_of(node, self._preferences)
         return [values[: depth + 1] for depth in range(len(values))]
 
@@ -193,8 +192,8 @@ class _Spread:
         return (*(self._in_branch[branch] for branch in self._branches(node)), self._on_node[node.id])
 
     def helps(self, source: Node | None, target: Node) -> bool:
-        """Whether one task less on `source` and one more on `target` makes the spread more even, at the
-        first level of the tree at which the two part."""
+        """Return whether moving one task from `source` to `target` makes the spread more even, at the first level of
+        the preference tree at which the two nodes differ."""
         if source is None or source.id == target.id:
             return False
         for mine, other in zip(self._branches(source), self._branches(target), strict=True):
@@ -204,7 +203,7 @@ class _Spread:
 
 
 def _fits(view: View, task: Task, node: Node) -> bool:
-    """Whether the scheduler could place a task like this on the node, now, with the volumes that are its own."""
+    """Return whether the scheduler could place such a task on the node now, along with its per-slot volumes."""
     if task.slot_volumes and (home := view.get(Node, task.node_id)) is not None:
         volumes = taken_by(view, task)
         free = volumes and not any(volume.move is not None or volume.trouble for volume in volumes)

@@ -1,4 +1,4 @@
-"""Replicated services: as many slots as replicas, each kept alive."""
+"""Replicated services: keeps one slot per replica, each with a live task."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from manager.orchestrator.scale_down import slots_to_remove
 from manager.orchestrator.slots import ServiceContext, Slot, fill, group, settle
 
 MOST_NEW = 1_000
-"""Tasks made in one plan; the rest is planned right after, so that no transaction grows without limit."""
+"""The most tasks created in one plan. The rest follow in the next round, which keeps transactions bounded."""
 
 
 def reconcile(context: ServiceContext) -> None:
-    """Make the service's slots what its spec says, within this moment's limits."""
+    """Add or remove slots to match the replica count, settle each slot, and advance any update."""
     every = group(context.view.tasks_of_service(context.service.id))
     slots = {key: slot for key, slot in every.items() if slot.tasks}
     excess = len(slots) - context.service.replicas
@@ -31,7 +31,7 @@ def reconcile(context: ServiceContext) -> None:
 
 
 def new_slots(context: ServiceContext, every: Mapping[str, Slot], count: int) -> list[Slot]:
-    """The lowest free numbers, at most MOST_NEW of them; asks to be called again for more."""
+    """Return empty slots with the lowest free numbers, at most MOST_NEW. If more are needed, request another round."""
     slots: list[Slot] = []
     number = 0
     while len(slots) < min(count, MOST_NEW):

@@ -1,13 +1,13 @@
-"""Replacing the root CA while the cluster works: who is to renew its certificate now, and when the old root goes.
+"""Rotates the root CA without downtime: decides which nodes renew their certificates now, and when the old root is
+dropped.
 
-`Authority.begin_rotation` puts the new root beside the present one. From then on nodes are told to trust both,
-and here are marked, a batch at a time, to have a certificate of the new one (`Node.certificate_wanted`; the agent
-renews, and registers with its new certificate). Once every node says that it has one, and trusts the new root, that is
-the only root. All that decides is in the store: a new leader goes on where the old one stopped.
+`Authority.begin_rotation` adds the new root next to the current one, and nodes then trust both. This reconciler marks
+nodes, a batch at a time, for a certificate from the new root (`Node.certificate_wanted`); each agent renews and
+registers again. When every node reports the new certificate and trusts the new root, the old root is dropped. All of
+this state is stored, so a new leader continues the rotation.
 
-A node that is down keeps the old root in force, since it could not come back otherwise: it returns, or is removed.
-Keys: `("cluster", "")`.
-"""
+A node that is down blocks the rotation until it returns or is removed, because it could not reconnect afterwards. Keys:
+`("cluster", "")`."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ from pyswarm.objects import Cluster, Node, NodeState
 from pyswarm.transport import pki
 
 BATCH = 30
-"""Nodes that renew at the same time (SwarmKit's)."""
+"""The number of nodes that renew at the same time, as in SwarmKit."""
 _KEY: Key = ("cluster", "")
 
 
 class RootRotation:
-    """Carries a rotation through; without one, sees to it that all certificates are the present root's."""
+    """Advances a root rotation. Without one, it has nodes renew certificates that the current root did not sign."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         was, now = change.of(Cluster)
         if (was and was.root_ca) != (now and now.root_ca):
             return (_KEY,)
         before, after = change.of(Node)
-        return () if (before and _seen(before)) == (after and _seen(after)) else (_KEY,)
+        return () if (before and _rotation_fields(before)) == (after and _rotation_fields(after)) else (_KEY,)
 
     def everything(self, view: View) -> Iterable[Key]:
         return (_KEY,)
@@ -55,15 +55,15 @@ class RootRotation:
 
 
 def due(nodes: Iterable[Node], wanted: str) -> list[Node]:
-    """The nodes to mark for renewal now: never more than a batch of those that are up has yet to renew."""
+    """Return the nodes to mark for renewal now, so that at most one batch of ready nodes is renewing at a time."""
     late = [node for node in nodes if _up(node) and node.description.certificate_issuer not in ("", wanted)]
     waiting = [node for node in late if node.certificate_wanted != wanted]
     return waiting[: max(BATCH - (len(late) - len(waiting)), 0)]
 
 
 def settled(node: Node, root: str, wanted: str) -> bool:
-    """Whether a node has a certificate of the root and trusts it, as it says itself; and whether a manager's etcd
-    does, which would else refuse the others when the old root is gone."""
+    """Return whether the node reports a certificate from the root and trusts it. A manager's etcd must trust it too, or
+    it would refuse the other managers once the old root is dropped."""
     said = node.description
     trusted = pki.trusts(said.root_ca, root) and (not said.store_roots or pki.trusts(said.store_roots, root))
     return said.certificate_issuer == wanted and trusted
@@ -73,7 +73,7 @@ def _up(node: Node) -> bool:
     return node.status.state == NodeState.READY
 
 
-def _seen(node: Node) -> object:
-    """What of a node matters here."""
+def _rotation_fields(node: Node) -> object:
+    """Return the fields of a node that a rotation depends on."""
     said = node.description
     return said.certificate_issuer, said.root_ca, said.store_roots, node.certificate_wanted, node.status.state

@@ -1,8 +1,7 @@
-"""The services' reconciler: asks each service's mode what its tasks are to be.
+"""The reconciler for services. It delegates to each service's mode: replicated, global or job.
 
-Keys: `("service", id)` decides about the whole service, `("slot", slot_key)` about one slot of it. While no
-update goes on, a task's new state concerns its slot only, so a large service costs no more than a small one.
-"""
+Keys: `("service", id)` reconciles a whole service, and `("slot", slot_key)` one slot. Outside of updates, a task's
+change affects only its slot, so the cost does not grow with the service's size."""
 
 from __future__ import annotations
 
@@ -27,7 +26,7 @@ from pyswarm.status.tasks import (
 
 
 class ServiceOrchestrator:
-    """Replicated and global services and jobs, their restarts, updates and dependencies."""
+    """Reconciles replicated services, global services and jobs, including restarts, updates and dependencies."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -57,8 +56,8 @@ class ServiceOrchestrator:
 
 
 def _whole(view: View, kind: str, key: str) -> str:
-    """The id of the service to decide about as a whole; "" when the key is about a slot. The slots of a job
-    depend on each other, so they are decided together."""
+    """Return the id of the service to reconcile as a whole, or "" if the key concerns one slot. A job's slots depend on
+    each other, so a job is always reconciled as a whole."""
     if kind == "service":
         return key
     service = view.get(Service, key.partition("/")[0])
@@ -90,7 +89,8 @@ def _reconcile_slot(view: View, service_id: str, key: str, plan: Plan, now: floa
     if slot is not None and not updating(service):
         told = slot.live or slot.tasks[-1:]
         if any(not context.clean(task) for task in told):
-            context.wake_at(context.service_key, now)  # an update left it out, e.g. while its node was away
+            # An update skipped this slot, for example while its node was down
+            context.wake_at(context.service_key, now)
     context.write_to(plan)
 
 
@@ -127,7 +127,7 @@ def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     if before is not None and after is not None and not _moved(before, after):
         return [("service", service.id)] if updating(service) and _no_place(before, after) else []
     keys = _dependents(view, service.spec.name)
-    # A task that nobody had told to go is gone, and its slot is empty.
+    # A task was deleted without having been marked for removal, and left its slot empty.
     hole = after is None and task.desired_state != TaskState.REMOVE and not view.tasks_of_slot(task)
     if updating(service) or held_up(service) or is_job(service) or hole:
         keys.append(("service", service.id))
@@ -146,7 +146,7 @@ def _moved(before: Task, after: Task) -> bool:
 
 
 def _no_place(before: Task, after: Task) -> bool:
-    """Whether it has just turned out that the task fits nowhere."""
+    """Return whether this change is the scheduler finding no node for the task."""
     return fits_nowhere(after) and not fits_nowhere(before)
 
 
@@ -164,7 +164,7 @@ def _keys_of_node(change: Changed, view: View, node: Node) -> list[Key]:
 
 
 def _no_longer_waited_for(view: View, node: Node) -> list[Key]:
-    """The slots whose next task waits for one to stop of which nobody will hear any more."""
+    """Return the slots whose successor waits for a task on a lost node, which will never report that it stopped."""
     if not node_lost(view, node.id):
         return []
     return [

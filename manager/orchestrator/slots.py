@@ -1,9 +1,7 @@
-"""One slot of a service, and what keeps one task alive in it: ends, successors, hand-overs, the start.
+"""Keeps one task alive in each slot of a service: handles exits, successors, handovers and starts.
 
-A slot is a number of a replicated service or job, or a node of a global one. Whatever happened, a slot is
-settled by looking at its tasks alone: nothing is remembered elsewhere, so it does not matter who was leader
-when.
-"""
+A slot is a replica number of a replicated service or job, or a node of a global one. A slot is settled from its tasks
+only. No other state is kept, so a change of leader makes no difference."""
 
 from __future__ import annotations
 
@@ -42,12 +40,12 @@ KILL_MARGIN = 10.0
 DEFAULT_MONITOR = 5.0
 _NEVER = float("inf")
 ROLLED_OUT = ("replacing", "filling")
-"""Tasks that an update made: in the place of one that ran, or in an empty one."""
+"""The `rollout` values of tasks created by an update: replacing a running task, or filling an empty slot."""
 
 
 @dataclass(slots=True)
 class Slot:
-    """The tasks of one slot that are not being removed, oldest first, and those that are (`leaving`)."""
+    """One slot's tasks, oldest first. Tasks that are being removed are kept separately in `leaving`."""
 
     key: str
     number: int
@@ -57,7 +55,7 @@ class Slot:
 
     @classmethod
     def empty(cls, service: Service, number: int = 0, node_id: str = "") -> Slot:
-        """The slot of this number, or on this node."""
+        """Return an empty slot with this number, or on this node."""
         return cls(
             slot_key(Task(id="", service_id=service.id, slot=number, node_id=node_id)), number, node_id
         )
@@ -72,12 +70,12 @@ class Slot:
 
     @property
     def runs(self) -> bool:
-        """Whether a task that is wanted runs in it."""
+        """Whether the slot has a live task that is running."""
         return any(map(running, self.live))
 
 
 def group(tasks: Iterable[Task]) -> dict[str, Slot]:
-    """Tasks by slot; slots of which nothing but leaving tasks are there are kept too."""
+    """Group tasks by slot. Slots that have only tasks being removed are included."""
     slots: dict[str, Slot] = {}
     for task in tasks:
         key = slot_key(task)
@@ -92,14 +90,14 @@ def group(tasks: Iterable[Task]) -> dict[str, Slot]:
 
 
 class ServiceContext:
-    """What one service is reconciled with: what is known of it, and what has been decided."""
+    """The inputs and the pending decisions for reconciling one service."""
 
     def __init__(self, view: View, service: Service, now: float) -> None:
         self.view = view
         self.service = service
         self.now = now
         self.clean = Matcher(view, service).clean
-        """Whether a task is what the service asks for."""
+        """Returns whether a task is up to date with the service's spec."""
         self.puts: dict[str, Task] = {}
         self._service_put: Service | None = None
         self.wakes: dict[Key, float] = {}
@@ -110,7 +108,7 @@ class ServiceContext:
 
     @cached_property
     def alone(self) -> str:
-        """The volume that the service's tasks have one after the other, never two at a time."""
+        """The name of a volume that only one of the service's tasks may use at a time; "" if there is none."""
         return one_at_a_time(self.view, self.service)
 
     @property
@@ -123,14 +121,14 @@ class ServiceContext:
         return unmet(self.view, self.service)
 
     def change_service(self, service: Service) -> None:
-        """Decide that the service is to be like this."""
+        """Record the service's new state."""
         self._service_put = self.service = service
 
     def wake_at(self, key: Key, when: float) -> None:
         self.wakes[key] = min(when, self.wakes.get(key, when))
 
     def put(self, slot: Slot, task: Task) -> Task:
-        """Decide that the task is to be like this (a new one is added)."""
+        """Record a task's new state, or add a new task."""
         self.puts[task.id] = task
         if task.desired_state == TaskState.REMOVE:
             slot.tasks = [t for t in slot.tasks if t.id != task.id]
@@ -144,13 +142,13 @@ class ServiceContext:
         return task
 
     def say(self, slot: Slot, task: Task, desired: TaskState) -> Task:
-        """Raise a task's desired state; it never goes down."""
+        """Raise a task's desired state. A lower state is ignored."""
         if task.desired_state >= desired:
             return task
         return self.put(slot, replace(task, desired_state=desired, waiting_for="", waiting_reason=None))
 
     def remove(self, slot: Slot) -> None:
-        """The slot is to go, with all its history."""
+        """Mark all of the slot's tasks for removal, including its history."""
         for task in list(slot.tasks):
             self.say(slot, task, TaskState.REMOVE)
 
@@ -168,7 +166,7 @@ class ServiceContext:
 
 
 def settle(context: ServiceContext, slot: Slot) -> None:
-    """Bring the slot as far as it can get now. A slot with no task at all is left to its mode."""
+    """Advance the slot as far as possible now. A slot without any task is filled by the service's mode."""
     end(context, slot)
     if context.service.spec.stopped:
         context.shut_down(slot)
@@ -177,7 +175,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
     if _needs_successor(context, slot):
         assert slot.newest is not None
         if slot.newest.not_before > context.now and slot.newest.status.state in SELF_ENDED:
-            # It failed while it was held back (no such image): its delay has still to pass.
+            # It failed during its restart delay (a missing image, for example), so the delay still has to pass.
             context.wake_at(("slot", slot.key), slot.newest.not_before)
         else:
             succeed(context, slot)
@@ -185,7 +183,7 @@ def settle(context: ServiceContext, slot: Slot) -> None:
 
 
 def end(context: ServiceContext, slot: Slot) -> None:
-    """Say of tasks that have ended that they are not wanted any more (but for a job's completed ones)."""
+    """Set the desired state of exited tasks to SHUTDOWN, except for a job's completed tasks."""
     for task in list(slot.tasks):
         if wanted(task) and not alive(task.status.state):
             if is_job(context.service) and task.status.state == TaskState.COMPLETE:
@@ -194,8 +192,8 @@ def end(context: ServiceContext, slot: Slot) -> None:
 
 
 def _hand_over(context: ServiceContext, slot: Slot) -> None:
-    """Of several live tasks the newest running one that is up to date stays, and newer ones on their way;
-    as long as there is none, one running task of an older spec may stay beside them."""
+    """Stop the surplus tasks of a slot. The newest running up-to-date task stays, as do newer tasks that are starting.
+    Until such a task runs, one running task of an older spec may stay too."""
     tasks = slot.live
     if len(tasks) < 2:
         return
@@ -204,7 +202,7 @@ def _hand_over(context: ServiceContext, slot: Slot) -> None:
     if best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
     elif context.alone and any(holds_resources(t) and t.desired_state > TaskState.READY for t in clean):
-        keep = clean  # scaled to one while an update started first
+        keep = clean  # the service was scaled to one during a start-first update
     else:
         old = next((t for t in reversed(tasks) if running(t)), None)
         keep = [*clean, *([old] if old is not None else [])] or tasks[-1:]
@@ -222,7 +220,7 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
         return restarts.should_restart(newest, context.service)
     if wanted(newest) or any(context.clean(t) for t in tasks):
         return False
-    # A start-first successor failed beside its predecessor, which still runs: try again.
+    # A successor failed while its predecessor still runs: try again.
     return (
         not paused(context.service)
         and context.clean(newest)
@@ -232,12 +230,12 @@ def _needs_successor(context: ServiceContext, slot: Slot) -> bool:
 
 
 def completed(slot: Slot) -> bool:
-    """Whether a job's slot has done its work."""
+    """Return whether a job's slot has a completed task."""
     return any(t.status.state == TaskState.COMPLETE for t in slot.tasks)
 
 
 def succeed(context: ServiceContext, slot: Slot) -> Task:
-    """Give the slot a task in the place of its newest one, with the delay and the counters that are due."""
+    """Create the successor of the slot's newest task, with the right restart delay and counters."""
     old = slot.newest
     assert old is not None
     service = context.service
@@ -270,7 +268,7 @@ def succeed(context: ServiceContext, slot: Slot) -> Task:
 def create(
     context: ServiceContext, slot: Slot, rollout: Literal["", "replacing", "filling", "moving"] = ""
 ) -> Task:
-    """Add a task to the slot; it stays at READY until `release` lets it go."""
+    """Add a task to the slot. It is held at READY until `release` lets it start."""
     task = _blank(context, slot)
     return context.put(slot, replace(task, rollout=rollout) if rollout else task)
 
@@ -296,7 +294,7 @@ def _blank(context: ServiceContext, slot: Slot) -> Task:
 
 
 def release(context: ServiceContext, slot: Slot) -> None:
-    """Let tasks that are held at READY start, or say what they wait for."""
+    """Let tasks that are held at READY start, or record what they are waiting for."""
     target = TaskState.COMPLETE if is_job(context.service) else TaskState.RUNNING
     for task in slot.live:
         if task.desired_state != TaskState.READY or _may_have_to_wait(slot, task):
@@ -324,12 +322,12 @@ def blocked_by(context: ServiceContext, slot: Slot, task: Task) -> list[Task]:
 
 
 def _may_have_to_wait(slot: Slot, task: Task) -> bool:
-    """Whether the task is to start beside a running one, and it is not known yet if there is room for both."""
+    """Return whether the slot has a running task and the scheduler has not yet found room for this one next to it."""
     return task.status.state < TaskState.ASSIGNED and slot.runs
 
 
 def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
-    """When the predecessors that are told to stop have stopped, or are not waited for any longer."""
+    """Return when the task stops waiting for predecessors that were told to stop; 0 if there are none."""
     latest = 0.0
     for old in (*slot.tasks, *slot.leaving):
         if old.id == task.id or wanted(old) or not holds_resources(old):
@@ -345,14 +343,14 @@ def _stopped_by(context: ServiceContext, slot: Slot, task: Task) -> float:
 
 
 def monitor_period(service: Service) -> float:
-    """Seconds after RUNNING during which an end counts as a failure of the update."""
+    """Return the seconds after reaching RUNNING during which an exit counts as a failure of the update."""
     config = rollout_config(service)
     monitor = DEFAULT_MONITOR if config.monitor is None else config.monitor
     return max(monitor, config.delay + 1.0) if config.delay >= monitor else monitor
 
 
 def rollout_config(service: Service) -> UpdateConfig:
-    """The settings of the update, or of the rollback that is going on."""
+    """Return the rollback settings during a rollback, and otherwise the update settings."""
     status = service.update_status
     if status is not None and status.state.startswith("rollback"):
         return update_config(service.spec.rollback)
@@ -360,8 +358,8 @@ def rollout_config(service: Service) -> UpdateConfig:
 
 
 def failed_rollout(context: ServiceContext, task: Task) -> bool:
-    """Whether the task, or its forerunner, was put in place by an update and did not last. To have completed
-    is what a one-shot service (one that is not restarted after success) is for."""
+    """Return whether the task, or its predecessor, was created by an update and exited too early. Completing is not a
+    failure for a one-shot service, which is not restarted after success."""
     if task.rollout == "failed":
         return True
     if task.rollout not in ROLLED_OUT or task.status.state not in SELF_ENDED:

@@ -1,4 +1,4 @@
-"""How the managers make a task, and what keeps them from going on with one."""
+"""Creates tasks, and tests for conditions that hold them up."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from pyswarm.status.tasks import PAUSED_UPDATE, lost
 
 
 def paused(service: Service) -> bool:
-    """Whether an update or a rollback of the service has been paused."""
+    """Return whether an update or rollback of the service is paused."""
     return service.update_status is not None and service.update_status.state in PAUSED_UPDATE
 
 
 def node_lost(view: View, node_id: str) -> bool:
-    """Whether nobody can say any more what the node does."""
+    """Return whether the node is down or removed, so that its tasks' state is unknown."""
     return lost(view.get(Node, node_id))
 
 
@@ -29,7 +29,7 @@ def new_task(
     node_id: str = "",
     iteration: int | None = None,
 ) -> Task:
-    """A task of the service's present spec, held at READY until `slots.release` lets it go."""
+    """Create a task of the service's current spec, held at READY until `slots.release` lets it start."""
     return replace(
         blank_task(view, service, slot=slot, node_id=node_id),
         id=view.new_id(),
@@ -40,7 +40,7 @@ def new_task(
 
 
 def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task:
-    """What a task of the service's present spec would be, without an id and a time of its own."""
+    """Return a template of a task of the service's current spec, without an id or timestamps."""
     ports = service.endpoint.ports if service.endpoint is not None else service.spec.endpoint.ports
     return Task(
         id="",

@@ -1,21 +1,19 @@
-"""Rolling updates and rollbacks, with nothing remembered but what the service and its tasks say.
+"""Rolling updates and rollbacks. All their state is in the service and its tasks.
 
-An update is going on while `update_status` says `updating` or `rollback_started`. A task that it put in the
-place of a running one carries `rollout="replacing"`, one in an empty place `filling`; such a task is *in flight*
-until it has been RUNNING for `delay`, and at most `parallelism` are. One that ends within `monitor` of RUNNING, or
-before it, is a failure of the update (its successors carry `failed`); when failures over slots to replace exceed the
-ratio, the failure action is taken. When the slots are all done and monitored, the update is complete.
+An update is in progress while `update_status` is `updating` or `rollback_started`. A task that replaces a running one
+has `rollout="replacing"`, and one that fills an empty slot has `filling`. Such a task is *in flight* until it has been
+RUNNING for `delay`, and at most `parallelism` tasks are in flight. A task that exits before RUNNING, or within
+`monitor` of it, is a failure, and its successors have `rollout="failed"`. When the share of failed slots exceeds the
+ratio, the failure action is taken. The update is complete when all slots are replaced and monitored.
 
 A stop-first update stops the old task only when the new one is prepared: its image is on the node and its mounts,
 secrets and networks are in place. A slow or failing pull therefore causes no downtime.
 
-Nothing waits for what cannot come: a task in an empty place that fits nowhere holds nobody up and is nobody's failure,
-and nothing that runs is stopped for a successor that would fit nowhere. An update that was paused since nothing got
-further goes on by itself when something can.
+A task that fills an empty slot and fits on no node neither blocks the update nor counts as a failure. A running task is
+never stopped for a successor that would fit nowhere. An update that was paused for lack of progress resumes by itself.
 
-Whoever changes a service's spec sets `update_status` to None (and `previous_spec`); whoever asks for a
-rollback puts the previous spec in place and sets `rollback_started`.
-"""
+A caller that changes a service's spec sets `update_status` to None and sets `previous_spec`. A caller that requests a
+rollback restores the previous spec and sets `rollback_started`."""
 
 from __future__ import annotations
 
@@ -59,29 +57,30 @@ from pyswarm.status.tasks import (
 
 PROGRESS_DEADLINE = 600.0
 MOST_PUT_OFF = 100
-"""Slots without a place that an update passes over: to look at all would hold up a large cluster's planner."""
+"""The most slots without room that an update skips in one round. Checking all would slow a large cluster's planner."""
 LOOK = 5.0
-"""Seconds between looks at whether there is a place now for what an update has left."""
+"""Seconds between checks for room for an update's remaining slots."""
 PAUSED_LOOK = 60.0
-"""The same once the update has been paused for it."""
+"""The same interval once the update is paused for lack of room."""
 
 
 def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot] = ()) -> None:
-    """Begin, go on with, stop or complete the service's update. The slots are settled already; `resting`
-    ones (on paused nodes) get nothing new, but what is on its way there counts."""
+    """Start, continue, pause or complete the service's update. The slots have already been settled. `resting` slots,
+    which are on paused nodes, get no new tasks, but their tasks in flight still count."""
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:
         if not held_up(context.service):
             return
-        if not _can_go_on(context, slots, resting, status):
+        if not _can_resume(context, slots, resting, status):
             if not any(_failure(context, slot, status) for slot in slots) and _make_room(context, slots):
-                _resume(context, context.service.update_status or status)  # which says that it stops first
+                # The status now has the stop-first note
+                _resume(context, context.service.update_status or status)
             return
         status = _resume(context, status)
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
         if not todo:
-            _switch_over(context, (*slots, *resting))  # for what the last update has left waiting
+            _switch_over(context, (*slots, *resting))  # for tasks that the last update left waiting
             _make_room(context, slots)
             return
         status = _begin(context, len(todo), status)
@@ -123,10 +122,11 @@ def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> Up
     return _write_reason(context, status, reason(Code.ROLLING_BACK))
 
 
-def _can_go_on(
+def _can_resume(
     context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot], status: UpdateStatus
 ) -> bool:
-    """Whether what held up a paused update is over: all that it started runs, and there is a place for the next."""
+    """Return whether a paused update can resume: a task in flight has become ready to start, or all of them are running
+    and there is room for the next."""
     for slot in (*slots, *resting):
         task = _in_flight(context, slot, status)
         if task is not None and _ready_to_switch(context, slot, task):
@@ -160,7 +160,7 @@ def _complete(context: ServiceContext, status: UpdateStatus) -> None:
 
 
 def _outdated(context: ServiceContext, slot: Slot) -> bool:
-    """Whether the slot is still to be replaced: nothing of the present spec is, or is about to be, in it."""
+    """Return whether the slot still needs replacing, because it has no live task of the current spec."""
     newest = slot.newest
     if newest is None:
         return False
@@ -168,7 +168,7 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
     if tasks:
         if any(context.clean(t) for t in tasks):
             return False
-        # The present spec failed here and is not to be tried again; its predecessor stays.
+        # The current spec failed here and will not be retried, so the old task stays.
         return not (context.clean(newest) and newest.status.state in SELF_ENDED)
     status = context.service.update_status
     if status is not None and status.state in ("rollback_started", "rollback_paused"):
@@ -177,7 +177,7 @@ def _outdated(context: ServiceContext, slot: Slot) -> bool:
 
 
 def _own(task: Task, status: UpdateStatus) -> bool:
-    """Whether the task was made since the update began."""
+    """Return whether the task was created since the update started."""
     return task.meta.created_at >= status.started_at
 
 
@@ -195,7 +195,7 @@ def _in_flight(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Tas
 
 
 def _failure(context: ServiceContext, slot: Slot, status: UpdateStatus) -> Task | None:
-    """The newest task of the present spec in the slot, if the update failed there."""
+    """Return the slot's newest task of the current spec if it is a failure of this update."""
     for task in reversed(slot.tasks):
         if context.clean(task):
             return task if _own(task, status) and failed_rollout(context, task) else None
@@ -212,7 +212,7 @@ def _too_many(context: ServiceContext, status: UpdateStatus, failures: int) -> b
 def _stuck(
     context: ServiceContext, slots: Sequence[Slot], flights: Sequence[Task], status: UpdateStatus
 ) -> list[Task]:
-    """Tasks in flight that are not RUNNING though nothing has got further for the progress deadline."""
+    """Return the tasks in flight that are still not RUNNING when the progress deadline has passed."""
     seconds = _deadline(context)
     late = [task for task in flights if not running(task)]
     if not seconds or not late:
@@ -228,20 +228,20 @@ def _stuck(
 
 
 def _give_up_waiting(context: ServiceContext, slots: Sequence[Slot], task: Task) -> None:
-    """Count the task as failed and let the update go on without it; it may still get RUNNING."""
+    """Count the task as failed, so that the update continues without it. The task may still reach RUNNING."""
     for slot in slots:
         if any(t.id == task.id for t in slot.live):
             context.put(slot, replace(task, rollout="failed"))
 
 
 def _deadline(context: ServiceContext) -> float:
-    """Seconds without progress after which the update counts as failed; 0: never."""
+    """Return the seconds without progress after which the update fails; 0 means never."""
     said = rollout_config(context.service).progress_deadline
     return PROGRESS_DEADLINE if said is None else said
 
 
 def _too_long(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
-    """Whether what is left of the update has been held up for as long as it may; looks again until then."""
+    """Return whether the update has been blocked past its progress deadline. If not, schedule another check."""
     seconds = _deadline(context)
     last = _last_progress(context, slots, status) + seconds
     if not seconds or last > context.now:
@@ -251,7 +251,7 @@ def _too_long(context: ServiceContext, slots: Sequence[Slot], status: UpdateStat
 
 
 def _last_progress(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> float:
-    """When a task of the present spec last got RUNNING, or else the update began or went on."""
+    """Return when a task of the current spec last reached RUNNING, or when the update started or resumed."""
     started = (running_since(t) for slot in slots for t in slot.live if context.clean(t))
     return max(status.started_at, status.progressed_at, *started)
 
@@ -331,7 +331,8 @@ def _start_next(context: ServiceContext, todo: Sequence[Slot], in_flight: int) -
 
 
 def _placeless_last(slots: Sequence[Slot], room: CapacityCheck) -> Iterator[Slot]:
-    """A start-first task that fits nowhere stays in flight, and would keep the slots behind it waiting."""
+    """Yield the slots whose successor would fit nowhere last. Such a start-first task stays in flight, and would block
+    the slots after it."""
     last: list[Slot] = []
     for slot in slots:
         if len(last) < MOST_PUT_OFF and slot.runs and room.without(slot):
@@ -373,7 +374,7 @@ def _most_broken_first(slot: Slot) -> tuple[bool, int, str]:
 
 
 def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
-    """Put a task of the present spec in the slot: beside a running one, or in its place."""
+    """Add a task of the current spec to the slot, and stop the old tasks that need not wait for it."""
     if not slot.live:
         new = succeed(context, slot)
         context.put(slot, replace(new, rollout="filling", not_before=0.0))
@@ -439,7 +440,7 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
         crowded = heir.status.state == TaskState.NEW or room.beside(
             slot
         )  # NEW: the network has no free address
-        if not crowded or room.without(slot) or (late and (made or any(map(_coming, slots)))):
+        if not crowded or room.without(slot) or (late and (made or any(map(_is_starting, slots)))):
             context.wake_at(context.service_key, context.now + PAUSED_LOOK)
             continue
         if context.starts_first:
@@ -458,13 +459,13 @@ def _waits_beside(context: ServiceContext, slot: Slot) -> Task | None:
     return None
 
 
-def _coming(slot: Slot) -> bool:
-    """Whether the slot is without a running task, and will have one."""
+def _is_starting(slot: Slot) -> bool:
+    """Return whether the slot has no running task, but one that is starting."""
     return bool(slot.live) and not any(running(t) or fits_nowhere(t) for t in slot.live)
 
 
 def _monitored(context: ServiceContext, slots: Sequence[Slot], status: UpdateStatus) -> bool:
-    """Whether a replaced task is still being watched for an early end."""
+    """Return whether a new task is still within its monitor period."""
     period = monitor_period(context.service)
     ends = [
         running_since(task) + period
