@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 LOOK = 0.2
 """Seconds between polls of a manager that was just unlocked."""
 UNLOCK_TIMEOUT = 60.0
-"""Seconds to wait for a manager to become ready after it is unlocked."""
+"""Seconds that an unlocked manager may be idle without becoming ready."""
 BAR = 40
 FEW = 5
 """Names of nodes that are up but have not rotated yet are shown only if there are at most this many."""
@@ -246,14 +246,16 @@ async def _wait_until_unlocked(app: App) -> None:
     """Wait until the manager answers and is no longer locked. Raises Unavailable with its last error after a
     timeout."""
     from pyswarm.client import Client
+    from pyswarm.host.deadline import IdleDeadline
+    from pyswarm.host.startup import daemons_busy
 
-    end = asyncio.get_running_loop().time() + UNLOCK_TIMEOUT
+    deadline = IdleDeadline(UNLOCK_TIMEOUT, lambda: daemons_busy(app.state_dir))
     while True:
         try:
             async with Client.local(app.socket, 5.0) as client:
                 await client.info()
                 return
         except (Locked, Unavailable) as error:
-            if asyncio.get_running_loop().time() > end:
+            if deadline.expired():
                 raise Unavailable(f"the manager was unlocked but is not responding yet: {error}") from None
         await asyncio.sleep(LOOK)

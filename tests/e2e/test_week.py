@@ -112,7 +112,7 @@ def test_a_version_that_does_not_start_is_taken_back(swarm: LabCluster) -> None:
     own = str(
         swarm.first.directory / "env/bin/python"
     )  # which finds it where the machine's very first one came from
-    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", "0.9", timeout=150)
+    done = swarm.first.exec(own, "-P", "-m", "cli.main", "upgrade", "0.9", timeout=300)
     assert done.returncode == 1
     assert "did not become healthy with 0.9, and was rolled back" in done.stderr
     assert "it is broken" in done.stderr
