@@ -16,6 +16,7 @@ from web import (
     assets,
     csrf,
     deploying,
+    images,
     logs,
     nodes,
     objects,
@@ -50,6 +51,7 @@ ROUTES: tuple[Route, ...] = (
     *services.ROUTES,
     *nodes.ROUTES,
     *volumes.ROUTES,
+    *images.ROUTES,
     *secrets_configs.ROUTES,
     *users.ROUTES,
     *logs.ROUTES,
@@ -110,7 +112,7 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
             return refusal(401, "you are not signed in", auth=auth.kind)
         try:
             if not person.may(route.needs):
-                raise PermissionDenied(f"this is for the role {route.needs}: {person.name} is {person.role}")
+                raise PermissionDenied(f"you need the {route.needs} role; your role is {person.role}")
             return await route.handler(Call(request, person, auth, clock))
         except PermissionDenied:
             if await auth.person(session, anew=True) is None:

@@ -1,7 +1,7 @@
-"""What an event says to people: the change of an object, in words; pure.
+"""Describe cluster events for the web UI's timeline.
 
-A task's reports are many: of them the steps alone are told. What changed of a service or a node is known when it was
-seen before.
+Agents report on a task often, so only its state changes are shown. To say what changed in another object, the formatter
+compares it with the last version that it saw.
 """
 
 from __future__ import annotations
@@ -12,8 +12,23 @@ from typing import Any, Literal
 
 from pyswarm.api import EventMessage
 from pyswarm.client import unbox
-from pyswarm.objects import Config, Network, Node, NodeState, Object, Secret, Service, Task, TaskState, Volume
+from pyswarm.objects import (
+    Cluster,
+    Config,
+    Network,
+    Node,
+    NodeState,
+    Object,
+    Secret,
+    Service,
+    Task,
+    TaskState,
+    UpdateStatus,
+    Volume,
+)
 from pyswarm.specs import STACK_LABEL
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import update_state
 from pyswarm.status.tasks import WENT_WRONG
 from pyswarm.status.volume_state import failing, on_its_way
 from pyswarm.transport.message import own_fields
@@ -21,18 +36,19 @@ from pyswarm.transport.message import own_fields
 Tone = Literal["good", "busy", "bad", "idle"]
 Said = tuple[str, Tone]
 _STEPS = {
-    TaskState.NEW: "is wanted",
-    TaskState.ASSIGNED: "has a node",
-    TaskState.PREPARING: "is prepared",
-    TaskState.STARTING: "starts",
-    TaskState.RUNNING: "runs",
-    TaskState.COMPLETE: "has completed",
-    TaskState.SHUTDOWN: "has stopped",
-    TaskState.FAILED: "has failed",
+    TaskState.NEW: "was created",
+    TaskState.ASSIGNED: "was assigned to a node",
+    TaskState.PREPARING: "is being prepared",
+    TaskState.STARTING: "is starting",
+    TaskState.RUNNING: "is running",
+    TaskState.COMPLETE: "completed",
+    TaskState.SHUTDOWN: "stopped",
+    TaskState.FAILED: "failed",
     TaskState.REJECTED: "was rejected",
-    TaskState.ORPHANED: "is lost with its node",
+    TaskState.ORPHANED: "was lost with its node",
 }
-_PARTS = {"task": "what it runs", "mode": "its mode", "endpoint": "its ports", "labels": "its labels"}
+_USER_ACTIONS: dict[str, Said] = {"create": ("was created", "good"), "remove": ("was removed", "idle")}
+_PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
 
 @dataclass(slots=True)
@@ -45,6 +61,8 @@ class EventFormatter:
         """The event for the page; None where there is nothing worth a line."""
         if event.action in ("exists", "synced"):
             return None
+        if event.kind == "user":
+            return _line(event, event.id, _USER_ACTIONS.get(event.action, ("was changed", "busy")), [])
         obj = unbox(event.object)
         before = self._known.get(obj.id)
         self._known[obj.id] = obj
@@ -53,18 +71,25 @@ class EventFormatter:
             said: Said | None = None if isinstance(obj, Task) else ("was removed", "idle")
         else:
             said = _said(obj, before, created=event.action == "create")
-        if said is None:
-            return None
-        return {
-            "time": round(event.time, 3),
-            "kind": event.kind,
-            "id": obj.id,
-            "name": event.name,
-            "said": said[0],
-            "tone": said[1],
-            "by": event.by,
-            "about": _about(obj),
-        }
+        if isinstance(obj, Task) and obj.status.state == TaskState.ASSIGNED and said is not None:
+            node = self._known.get(obj.node_id)
+            said = (
+                (f"was assigned to {node.description.hostname}", "idle") if isinstance(node, Node) else said
+            )
+        return None if said is None else _line(event, obj.id, said, _about(obj))
+
+
+def _line(event: EventMessage, id: str, said: Said, about: list[str]) -> dict[str, Any]:
+    return {
+        "time": round(event.time, 3),
+        "kind": event.kind,
+        "id": id,
+        "name": event.name,
+        "said": said[0],
+        "tone": said[1],
+        "by": event.by,
+        "about": about,
+    }
 
 
 def _about(obj: Object) -> list[str]:
@@ -95,8 +120,26 @@ def _said(obj: Object, before: Object | None, *, created: bool) -> Said | None:
                 return "was created", "good"
             same = before is not None and before.spec == obj.spec  # pyright: ignore[reportAttributeAccessIssue]  # of one kind
             return None if same else ("was changed", "busy")
-        case _:
-            return "was changed", "busy"
+        case Cluster():
+            return (
+                ("was created", "good")
+                if created
+                else _cluster(obj, before if isinstance(before, Cluster) else None)
+            )
+
+
+def _cluster(cluster: Cluster, before: Cluster | None) -> Said | None:
+    """Name the settings that changed, without their values: some are keys."""
+    if before is None:
+        return "settings or certificates changed", "busy"
+    changed = [
+        part.name.replace("_", " ")
+        for part in own_fields(cluster.spec)
+        if getattr(cluster.spec, part.name) != getattr(before.spec, part.name)
+    ]
+    if changed:
+        return f"settings changed: {', '.join(changed)}", "busy"
+    return "certificates, keys or join tokens changed", "busy"
 
 
 def _task(task: Task, before: Task | None) -> Said | None:
@@ -105,7 +148,7 @@ def _task(task: Task, before: Task | None) -> Said | None:
         if status.health == "unhealthy" and former.health != "unhealthy":
             return "is unhealthy", "bad"
         if status.err and status.err != former.err and status.state < TaskState.RUNNING:
-            return f"waits: {status.err}", "bad"
+            return f"is pending: {status.err}", "bad"
         return None
     step = _STEPS.get(status.state)
     if step is None:
@@ -123,14 +166,24 @@ def _service(service: Service, before: Service | None) -> Said | None:
     former = before.update_status if before is not None else None
     begins = status is not None and status.state == "updating"
     if status is not None and not begins and (former is None or former.state != status.state):
-        tone: Tone = "bad" if "paused" in status.state or "rollback" in status.state else "busy"
-        why = f": {status.message}" if status.message and tone == "bad" else ""
-        done = status.state == "completed"
-        return f"update {status.state.replace('_', ' ')}{why}", "good" if done else tone
+        return _update(status)
     if before is None:
         return "was changed", "busy"
     said = list(_differences(service, before))
     return (", ".join(said), "busy") if said else None
+
+
+def _update(status: UpdateStatus) -> Said:
+    state = (
+        status.state.replace("_", " ") if status.state.startswith("rollback") else f"update {status.state}"
+    )
+    if status.state in ("completed", "rollback_completed"):
+        return state, "good"
+    found = update_state(status)
+    if found is not None and found.code in (Code.ROLLBACK_REQUESTED, Code.ROLLING_BACK):
+        return state, "busy"
+    cause = found.causes[0] if found is not None and found.causes else found
+    return f"{state}: {cause}" if cause else state, "bad"
 
 
 def _differences(service: Service, before: Service) -> Iterator[str]:
@@ -155,15 +208,17 @@ def _image(service: Service) -> str:
 
 def _volume(volume: Volume, before: Volume) -> Said | None:
     for what, why in failing(volume).items() - failing(before).items():
-        return f"its {what} has failed: {why}", "bad"
+        return f"{what} failed: {why}", "bad"
     if volume.started_from not in (0.0, before.started_from):
-        return "goes on from a copy", "bad"
+        return "failed over to a copy", "bad"
     if volume.move is not None and before.move is None:
         return f"is {on_its_way(volume)}", "busy"
     if before.move is not None and volume.move is None:
         if volume.trouble or volume.node_id != before.move.to:
-            return f"stays as it was: {volume.trouble}".rstrip(": "), "bad"
-        return "was restored" if before.move.snapshot else "has moved", "good"
+            return f"was not {'restored' if before.move.snapshot else 'moved'}: {volume.trouble}".rstrip(
+                ": "
+            ), "bad"
+        return "was restored" if before.move.snapshot else "was moved", "good"
     return ("was backed up", "good") if volume.backups.at != before.backups.at else None
 
 
@@ -177,9 +232,9 @@ def _node(node: Node, before: Node | None) -> Said | None:
     if before.spec.availability != node.spec.availability:
         return f"availability {before.spec.availability} → {node.spec.availability}", "busy"
     if before.role != node.role:
-        return f"is a {node.role} now", "busy"
+        return f"became a {node.role}", "busy"
     leads = node.manager_status is not None and node.manager_status.leader
     led = before.manager_status is not None and before.manager_status.leader
     if leads and not led:
-        return "leads the managers", "good"
+        return "became the leader", "good"
     return ("labels changed", "idle") if before.spec != node.spec else None

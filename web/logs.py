@@ -19,6 +19,8 @@ from pyswarm.api import LogMessage, LogsRequest
 from pyswarm.concurrency import run_concurrently, together
 from pyswarm.errors import Invalid
 from pyswarm.logs.lines import Prefix, chosen, lines
+from pyswarm.objects import Task
+from pyswarm.status.convergence.wait import last_lines
 from web.request import Call, Route, Socket, answer
 
 if TYPE_CHECKING:
@@ -30,6 +32,7 @@ MOST_READ = 50_000
 """Lines that are read for one piece of the past, when few of them match."""
 LONGEST = 8 * 1024
 """Characters of a line that the page shows; the file has them all."""
+LONGEST_IN_TAIL = 300
 TOGETHER = 0.05
 """Seconds for which lines are gathered before they are sent."""
 MOST_TOGETHER = 2_000
@@ -104,6 +107,12 @@ async def past(call: Call) -> web.StreamResponse:
             return answer({**rows.told(found), "before": piece.before, "warnings": warnings})
         tail = tail * 2 if len(piece.lines) < PAGE // 4 else tail
         before = piece.before
+
+
+async def task_tail(call: Call) -> web.StreamResponse:
+    """Return the last lines of one task, to show next to its failure."""
+    found = await last_lines(call.client, (await call.named(Task)).id)
+    return answer({"lines": [line[:LONGEST_IN_TAIL] for line in found]})
 
 
 async def _lines_per_task(client: Client, wanted: LogsRequest) -> int:
@@ -224,6 +233,7 @@ async def file(call: Call) -> web.StreamResponse:
 
 ROUTES = (
     Route("GET", "/api/logs", past),
+    Route("GET", "/api/tasks/{id}/last-lines", task_tail),
     Route("GET", "/api/logs/follow", follow),
     Route("GET", "/api/logs/file", file),
 )

@@ -8,7 +8,7 @@ from typing import Any, cast
 from aiohttp import web
 
 from pyswarm.api import JoinTokensResponse, RotateRequest
-from pyswarm.api.node_commands import DiskUse
+from pyswarm.api.node_commands import DescribeProgram, DiskUse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node
 from pyswarm.remote.node_client import ask
@@ -79,6 +79,11 @@ async def disk(call: Call) -> web.StreamResponse:
     )
 
 
+async def upgrade(call: Call) -> web.StreamResponse:
+    """Return the phase of the node's current or last upgrade, its error, and when that phase began."""
+    return answer((await ask(call.client, DescribeProgram(), node=(await call.named(Node)).id))["upgrade"])
+
+
 def _joining(tokens: JoinTokensResponse) -> web.Response:
     address = tokens.addresses[0] if tokens.addresses else "MANAGER:2377"
     roles = {"worker": tokens.worker, "manager": tokens.manager}
@@ -92,6 +97,7 @@ ROUTES = (
     Route("GET", "/api/nodes/{id}/removal", removal, needs="admin"),
     Route("DELETE", "/api/nodes/{id}", remove, needs="admin"),
     Route("GET", "/api/nodes/{id}/disk", disk),
+    Route("GET", "/api/nodes/{id}/upgrade", upgrade, needs="admin"),
     Route("GET", "/api/join", join_commands, needs="admin"),
     Route("POST", "/api/join/rotate", rotate_tokens, needs="admin"),
 )

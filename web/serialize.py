@@ -6,6 +6,7 @@ Their `spec` is always there, if as `{}`: that of a node about which nobody has 
 from __future__ import annotations
 
 import dataclasses
+import math
 from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
@@ -72,6 +73,8 @@ def _task(task: Task) -> dict[str, Any]:
         found["desired_state"] = _word(task.desired_state)
     if task.waiting_for:
         found["waiting_for"] = task.waiting_for
+    if task.not_before and status.state < TaskState.STARTING:
+        found |= {"not_before": math.ceil(task.not_before), "backoff": task.backoff}
     if task.networks:
         found["networks"] = [
             {"network_id": n.network_id, "addresses": list(n.addresses)} for n in task.networks

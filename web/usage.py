@@ -21,6 +21,7 @@ async def follow(call: Call) -> web.StreamResponse:
         async for message in found:
             await socket.send_json(
                 {
+                    "machine": _uses(message.machines, past),
                     "node": _uses(message.nodes, past),
                     "service": _uses(message.services, past),
                     "task": _uses(message.tasks, past),
@@ -29,19 +30,22 @@ async def follow(call: Call) -> web.StreamResponse:
     return socket.response
 
 
-def _uses(uses: Iterable[Use], past: Collection[str]) -> dict[str, list[object]]:
-    """By id: cores and bytes; in the first message also those of each minute of the last hour."""
-    return {
-        use.id: [
-            use.cpu,
-            use.memory,
-            [round(cpu, 3) for cpu in use.cpu_hour],
-            list(map(int, use.memory_hour)),
-        ]
-        if use.cpu_hour and use.id in past
-        else [use.cpu, use.memory]
-        for use in uses
-    }
+def _uses(uses: Iterable[Use], past: Collection[str]) -> dict[str, object]:
+    return {use.id: _use(use, use.id in past) for use in uses}
+
+
+def _use(use: Use, with_past: bool) -> dict[str, object]:
+    """Return cores and bytes. Only the managers' first message has the last hour."""
+    found: dict[str, object] = {"cpu": use.cpu, "memory": use.memory}
+    if use.disk_size:
+        found |= {"disk": use.disk, "disk_size": use.disk_size}
+    if with_past and use.cpu_hour:
+        found["hour"] = {
+            "cpu": [round(cpu, 3) for cpu in use.cpu_hour],
+            "memory": list(map(int, use.memory_hour)),
+            "disk": list(map(int, use.disk_hour)),
+        }
+    return found
 
 
 ROUTES = (Route("GET", "/api/figures", follow),)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from pyswarm.errors import Invalid
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Volume
+from pyswarm.remote.node_client import ready
 from pyswarm.remote.volume_deletion import remove_volume
 from pyswarm.remote.volumes import Copy, all_copies
 from web.request import Call, Route, answer
@@ -32,13 +33,37 @@ def _copy(copy: Copy, volume: Volume) -> dict[str, object]:
     }
 
 
-async def move(call: Call) -> web.StreamResponse:
-    """With its data; the volume tells by itself how far it is."""
+async def _target(call: Call) -> str:
     node = (await call.body()).get("node")
     if not isinstance(node, str) or not node:
-        raise Invalid("node: name one")
-    moved = await call.client.move(await call.named(Volume), node)
-    return answer({"id": moved.id})
+        raise Invalid("node: specify the target node")
+    return node
+
+
+async def move(call: Call) -> web.StreamResponse:
+    """Start moving the volume with its data. The volume's record shows the progress."""
+    return answer({"id": (await call.client.move(await call.named(Volume), await _target(call))).id})
+
+
+async def fail_over(call: Call) -> web.StreamResponse:
+    """Make another node the volume's home without copying, because the current home is down."""
+    volume, target = await call.named(Volume), await _target(call)
+    if any(node.id == volume.node_id for node in await ready(call.client)):
+        raise Conflict(
+            f"the node of volume {volume.spec.name} is up: move the volume instead, to keep its data"
+        )
+    return answer({"id": (await call.client.bind(volume, target)).id})
+
+
+async def restore(call: Call) -> web.StreamResponse:
+    """Start restoring the latest backup on a node."""
+    return answer(
+        {"id": (await call.client.restore(await call.named(Volume), "latest", await _target(call))).id}
+    )
+
+
+async def back_up(call: Call) -> web.StreamResponse:
+    return answer({"id": (await call.client.back_up(await call.named(Volume))).id})
 
 
 async def remove(call: Call) -> web.StreamResponse:
@@ -49,5 +74,8 @@ async def remove(call: Call) -> web.StreamResponse:
 ROUTES = (
     Route("GET", "/api/volumes/copies", copies),
     Route("POST", "/api/volumes/{id}/move", move, needs="operator"),
+    Route("POST", "/api/volumes/{id}/fail-over", fail_over, needs="operator"),
+    Route("POST", "/api/volumes/{id}/restore", restore, needs="operator"),
+    Route("POST", "/api/volumes/{id}/backup", back_up, needs="operator"),
     Route("DELETE", "/api/volumes/{id}", remove, needs="operator"),
 )

@@ -22,6 +22,9 @@ from pyswarm.errors import PyswarmError
 from pyswarm.objects import KINDS, Node, Object, Service, Task, Volume, kind_of
 from pyswarm.status import diagnosis, health
 from pyswarm.status.up_to_date import Known
+from pyswarm.status.wording import MOVE_STEPS
+from web import fixes
+from web.fixes import Fix
 from web.serialize import brief
 
 log = logging.getLogger(__name__)
@@ -49,6 +52,9 @@ class Said:
     progress: Mapping[str, Any] | None
     answer: diagnosis.Answer | None
     """None where all is well."""
+    fixes: Sequence[Fix] = ()
+    notice: str = ""
+    """Something to know about a healthy service."""
     going: bool = False
     """Whether nothing is wrong with it so far: it is on its way."""
 
@@ -283,8 +289,7 @@ class Watch:
             elif isinstance(obj, Node):
                 self._say((kind, id), self._of_node(obj, on[id]))
             elif isinstance(obj, Volume):
-                answer = diagnosis.volume(obj, self._cluster(()))
-                self._say((kind, id), Said(None, None if answer.well else answer))
+                self._say((kind, id), self._of_volume(obj))
 
     def _say(self, ref: Ref, said: Said) -> None:
         if said == self._said.get(ref):
@@ -294,9 +299,19 @@ class Watch:
             viewer.said.add(ref)
             viewer.news.set()
 
+    def _of_volume(self, volume: Volume) -> Said:
+        answer = diagnosis.volume(volume, self._cluster(()))
+        progress = {"step": MOVE_STEPS.get(volume.move.phase, volume.move.phase)} if volume.move else None
+        return Said(progress, None if answer.well else answer, fixes.for_volume(volume, answer.health))
+
     def _of_node(self, node: Node, tasks: Sequence[Task]) -> Said:
         answer = diagnosis.node(node, self._cluster(tasks))
-        return Said(None, None if answer.well else answer, going=answer.health.level == "warning")
+        return Said(
+            None,
+            None if answer.well else answer,
+            fixes.for_node(node),
+            going=answer.health.level == "warning",
+        )
 
     def _cluster(self, tasks: Sequence[Task]) -> diagnosis.Cluster:
         known = Known(
@@ -324,7 +339,13 @@ class Watch:
             "lagging": lagging,
             "notes": list(progress.notes),
         }
-        return Said(shown, None if answer.well else answer, going=answer.health.level == "converging")
+        return Said(
+            shown,
+            None if answer.well else answer,
+            fixes.for_service(service, answer.health),
+            str(answer.health.notice or ""),
+            going=answer.health.level == "converging",
+        )
 
 
 def _found(event: EventMessage) -> Sequence[Object]:
@@ -348,5 +369,8 @@ def _told(said: Said | None) -> dict[str, Any] | None:
             "todo": list(said.answer.todo),
             "going": said.going,
             "log_of": said.answer.log_of,
+            "fixes": said.fixes,
         }
+    if said.notice:
+        found["notice"] = said.notice
     return found

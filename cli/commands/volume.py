@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -21,11 +22,13 @@ from cli.app import (
 from cli.backups.volumes import backed_up
 from cli.commands.completion import complete
 from cli.lazy import Entry, LazyGroup, refused_option
+from cli.machine.status_line import StatusLine
 from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from engine_api import structs
 from pyswarm.clock import RandomIds
+from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
@@ -34,6 +37,7 @@ from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
 from pyswarm.specs import Driver, VolumeSpec
 from pyswarm.status.data_loss import second_writer_warning
+from pyswarm.status.wording import MOVE_STEPS
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -246,9 +250,18 @@ async def move(client: Client, ref: str, node: str, detach: bool) -> None:
 
 
 async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> None:
-    """Print the progress of a volume's move or restore until it finishes."""
+    """Wait for a move or restore, and show its current step and the elapsed time."""
     if not detach:
-        await arrived(client, found, lambda phase: warn(f"{found.spec.name}: {phase}"))
+        status = StatusLine(sys.stderr, current_app().clock)
+        try:
+            async with run_concurrently(status.tick()):
+                await arrived(
+                    client,
+                    found,
+                    lambda phase: status.show(f"{found.spec.name}: {MOVE_STEPS.get(phase, phase)}"),
+                )
+        finally:
+            status.clear()
     click.echo(found.spec.name)
 
 

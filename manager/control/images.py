@@ -80,8 +80,8 @@ class Images:
         ]:
             raise Invalid(
                 "\n".join(problems)
-                + "\nNothing was changed, since what runs would have been stopped for it: name an "
-                "image that exists, or do not have it looked up (--no-resolve-image, --resolve-image never)"
+                + "\nNothing was changed, so the running tasks are kept. Specify an image that exists. "
+                "(On the command line, --no-resolve-image or --resolve-image never skips this check.)"
             )
 
     async def _found(self, key: Key, places: Sequence[str]) -> bool:

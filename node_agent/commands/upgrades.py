@@ -10,6 +10,7 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -36,7 +37,10 @@ class Upgrades:
         """`node.program`."""
         if self._worker is not None:
             self._worker.poll()
-        return {**asdict(packing.installed()), "upgrade": asdict(self._progress())}
+        upgrade = asdict(self._progress())
+        with suppress(OSError):
+            upgrade["since"] = (self._directory / "progress.json").stat().st_mtime
+        return {**asdict(packing.installed()), "upgrade": upgrade}
 
     def _progress(self) -> installing.Progress:
         """Return the installer's progress. One that was killed, for example by a reboot, counts as failed."""

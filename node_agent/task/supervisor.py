@@ -239,7 +239,7 @@ class Supervisor:
         async with run_concurrently(self._images.ensure(spec.image, spec.pull_policy, auth)) as (having,):
             await until_first(having, timeout=_SLOW_PULL)
             if not having.done():
-                self._set(TaskState.PREPARING, message=f"pulling image {spec.image}")
+                self._set(TaskState.PREPARING, message=f"pulling image {spec.image.partition('@')[0]}")
             try:
                 return await having
             except PyswarmError as error:

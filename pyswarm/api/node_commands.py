@@ -641,6 +641,8 @@ class Outcome(TypedDict):
     phase: str
     """See `node_agent.self_update.installing`."""
     text: str
+    since: NotRequired[float]
+    """When the phase began, in Unix time."""
 
 
 class Program(TypedDict):

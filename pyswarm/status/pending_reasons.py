@@ -7,6 +7,9 @@ from pyswarm.status import released, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error, task_waiting
 
+SLOW_STEP = 2.0
+"""Seconds after which a preparation step, such as a pull, is shown with its elapsed time."""
+
 
 def blocking_reason(task: Task, now: float) -> Reason | None:
     """Return why the task failed or cannot start yet; None if nothing holds it back."""
@@ -28,7 +31,11 @@ def pending_reason(task: Task, now: float) -> Reason | None:
     status = task.status
     busy = status.state in (TaskState.PREPARING, TaskState.STARTING)
     step = status.message if busy and status.message != status.state.name.lower() else ""
-    return blocking_reason(task, now) or (reason(Code.IN_PROGRESS, step=step) if step else None)
+    seconds = now - status.timestamp if status.state == TaskState.PREPARING and status.timestamp else 0.0
+    elapsed = f"{seconds:.0f}" if seconds >= SLOW_STEP else ""
+    return blocking_reason(task, now) or (
+        reason(Code.IN_PROGRESS, step=step, elapsed=elapsed) if step else None
+    )
 
 
 def end_reason(task: Task) -> Reason:
@@ -38,9 +45,12 @@ def end_reason(task: Task) -> Reason:
 
 
 def change_key(found: Reason | None) -> tuple[object, ...]:
-    """Return a value that changes when the reason does, but not when only a countdown has advanced."""
+    """Return a value that changes when the reason does, ignoring countdowns and elapsed times."""
     return tuple(
-        (each.code, *(argument for argument in each.arguments if argument.name != "countdown"))
+        (
+            each.code,
+            *(argument for argument in each.arguments if argument.name not in ("countdown", "elapsed")),
+        )
         for each in (found.walk() if found is not None else ())
     )
 

@@ -99,7 +99,7 @@ TEXT: dict[str, Template] = {
     Code.DEPENDENCY_UNMET: "{service} ({condition})",
     Code.DEPENDENCY_NOT_DEPLOYED: "{service} (not deployed)",  # 0.2.0
     Code.RESTART_DELAY: _restart_delay,
-    Code.IN_PROGRESS: "{step}",
+    Code.IN_PROGRESS: _with("{step}", "elapsed", " ({elapsed} s)"),
     Code.STOPPING: "being stopped",
     Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",
     Code.PREVIOUS_TASK_FAILED: "the previous task failed: {cause}",
@@ -156,6 +156,15 @@ TEXT: dict[str, Template] = {
     Code.LEFT_CLUSTER: "it has left the swarm",
     Code.MANAGER_UNREACHABLE: "the other managers cannot reach its manager",
 }
+
+MOVE_STEPS: Mapping[str, str] = {
+    "copying": "copying the data while the services run",
+    "copied": "copied; waiting for the other volumes of its services",
+    "stopping": "stopping the services",
+    "finishing": "finishing the copy while the services are stopped",
+    "finished": "finished; starting the services",
+}
+"""The text for each phase of a volume's move or restore."""
 
 _NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED)
 _NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)

@@ -59,14 +59,14 @@ def deploy(page: Page, cluster: Cluster) -> None:
     page.get_by_label("compose.yml").fill(text)
     page.get_by_label("Stack", exact=True).fill("talks")
     expect(page.locator("code-editor .wrong")).to_contain_text('did you mean "environment"')
-    expect(page.get_by_role("button", name="Show the plan")).to_be_disabled()
+    expect(page.get_by_role("button", name="Preview changes")).to_be_disabled()
     page.get_by_label("compose.yml").fill(text.replace("enviroment", "environment"))
-    page.get_by_role("button", name="Show the plan").click()
+    page.get_by_role("button", name="Preview changes").click()
     expect(page.locator(".plan")).to_contain_text("create service talks_talk")
     assert "talks" not in cluster.cli("service", "ls")
     check(page)
     page.get_by_role("button", name="Deploy talks").click()
-    expect(page.get_by_role("heading", name="talks runs")).to_be_visible(timeout=60_000)
+    expect(page.get_by_role("heading", name="talks is running")).to_be_visible(timeout=60_000)
 
 
 def logs(page: Page, cluster: Cluster) -> None:
@@ -76,10 +76,10 @@ def logs(page: Page, cluster: Cluster) -> None:
     expect(lines.get_by_role("option").last).to_contain_text("tick")
     expect(page.get_by_text("Live", exact=True)).to_be_visible()
     check(page)
-    page.get_by_label("Only lines with this text").fill("beans")
+    page.get_by_label("Search the logs").fill("beans")
     expect(lines.get_by_role("option")).to_have_count(1)
     expect(lines.locator(".ink-1")).to_have_text("no beans")
-    page.get_by_label("Only lines with this text").fill("line 1<")
+    page.get_by_label("Search the logs").fill("line 1<")
     expect(lines.get_by_role("option")).to_have_count(1)
     expect(lines.get_by_role("option")).to_contain_text("<b>line 1</b>")
     with page.expect_download() as download:
@@ -106,7 +106,7 @@ def shell(page: Page, cluster: Cluster) -> None:
     until(lambda: columns() < wide or None, "the terminal has become narrower")
     page.set_viewport_size(size)
     page.keyboard.type("exit 3\n")
-    expect(page.get_by_text("The shell has ended with exit code 3.")).to_be_visible()
+    expect(page.get_by_text("The shell exited with code 3.")).to_be_visible()
 
 
 def events(page: Page, cluster: Cluster) -> None:

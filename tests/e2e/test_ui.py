@@ -109,7 +109,7 @@ def test_what_is_clicked_on_a_service_happens(cluster, page):
 
 def test_what_is_clicked_on_a_node_happens(cluster, page):
     visit(page, "/nodes/w1")
-    press(page, "Add one", "Save", **{"One a line: name=value": "disk=ssd"})
+    press(page, "Add labels", "Save", **{"One name=value per line": "disk=ssd"})
     expect(page.get_by_text("disk=ssd", exact=True)).to_be_visible()
     press(page, "Drain", "Drain")
     until(
@@ -117,8 +117,8 @@ def test_what_is_clicked_on_a_node_happens(cluster, page):
         "its tasks have gone",
     )
     aside(lambda: cluster.wait_running("shop_web", 4))
-    press(page, "Let it work")
-    press(page, "Make it a manager", "Make it a manager")
+    press(page, "Activate")
+    press(page, "Promote", "Promote")
     until(lambda: "Reachable" in cluster.cli("node", "ls", "-f", "name=w1"), "it is a manager")
     shown = cluster.cli("node", "inspect", "w1", "-f", "{{.Spec.Availability}} {{.Spec.Labels.disk}}")
     assert shown.split() == ["active", "ssd"]
@@ -126,10 +126,10 @@ def test_what_is_clicked_on_a_node_happens(cluster, page):
 
 def test_the_page_follows_the_cluster_and_changes_it(cluster, page):
     visit(page, "/")
-    wrong = page.get_by_role("region", name="What is wrong")
+    wrong = page.get_by_role("region", name="Problems")
     expect(wrong).to_contain_text("insufficient memory")
     expect(page.get_by_role("link", name=RUNNING)).to_have_count(4)
-    expect(page.locator(".meter").first).to_be_visible()
+    expect(page.get_by_title(re.compile(r"^Disk: "))).to_have_count(3)
 
     visit(page, "/services/shop_web")
     page.get_by_role("button", name="Scale").click()

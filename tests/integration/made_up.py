@@ -5,8 +5,10 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
+from pyswarm import __version__
 from pyswarm.objects import (
     AllocatedPool,
+    Cluster,
     Config,
     Endpoint,
     Finding,
@@ -60,6 +62,7 @@ def _node(name: str, *, leader: bool = False, down: bool = False, findings: Sequ
         description=NodeDescription(
             hostname=name,
             resources=Resources(nano_cpus=8 * 10**9, memory=32 * GIB),
+            engine_version=__version__,
             os_name="Debian GNU/Linux 12",
             findings=tuple(findings),
         ),
@@ -70,7 +73,9 @@ def _node(name: str, *, leader: bool = False, down: bool = False, findings: Sequ
     )
 
 
-FULL = Finding(check="disk", text="the disk /var is 93% full", remedy="pyswarm system prune")
+FULL = Finding(
+    check="disk", text="the disk /var is 93% full", remedy="Free some space with `pyswarm system prune`."
+)
 NODES = (_node("atlas", leader=True), _node("borea", findings=[FULL]), _node("cygnus", down=True))
 NETWORK = Network(
     id="n" * 25,
@@ -145,6 +150,7 @@ def _service(
 
 DATA = Mount(type="volume", source="shop_data", target="/data")
 CLUSTER: Sequence[Object] = (
+    Cluster(id="k3f8q2zd".ljust(25, "0")),
     *NODES,
     NETWORK,
     SECRET,
@@ -156,7 +162,7 @@ CLUSTER: Sequence[Object] = (
         3,
         "shop/api:2.1",
         waits_for=[Dependency(service="shop_store", condition="service_healthy")],
-        lacks="no suitable node: 2 insufficient memory",
+        lacks="no suitable node (3 nodes: 2 insufficient memory, 1 down)",
     ),
     *_service("shop_web", 4, "shop/web:2.1", port=8080, waits_for=[Dependency(service="shop_api")]),
     *_service("blog_php", 6, "blog/php:8", port=8081, updating=True),

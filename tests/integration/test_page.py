@@ -13,14 +13,15 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
 from cli.output.log_levels import level_of
+from pyswarm.api import MachineStats
 from pyswarm.objects import Service
 from tests.e2e.browser import HEIGHT, WIDTH, looking
-from tests.integration.made_up import CLUSTER
+from tests.integration.made_up import CLUSTER, GIB, NODES
 from tests.unit.cli_manager import CliManager
 
 VIEWS = (
     *("/", "/stacks/shop", "/services/shop_api", "/nodes", "/nodes/atlas"),
-    *("/networks/shop_default", "/volumes", "/secrets"),
+    *("/networks/shop_default", "/volumes", "/secrets", "/images"),
 )
 COLOURFUL = ("/", "/services/blog_php")
 
@@ -29,6 +30,9 @@ COLOURFUL = ("/", "/services/blog_php")
 def manager(tmp_path_factory):
     with CliManager(tmp_path_factory.mktemp("manager"), objects=CLUSTER) as manager:
         manager.played.answers["volume.copies"] = []
+        manager.played.answers["image.ls"] = [
+            {"Id": f"sha256:{'ab12' * 16}", "RepoTags": ["shop/web:2.1"], "Size": 1 << 20}
+        ]
         yield manager
 
 
@@ -51,11 +55,21 @@ def _misses(page: Page) -> list[tuple[str, str, str]]:
     return [(each["id"], node["html"], node["failureSummary"]) for each in found for node in each["nodes"]]
 
 
-def test_what_is_wrong_is_told_first(page):
-    wrong = page.get_by_role("region", name="What is wrong")
+def test_problems_come_first(manager, page):
+    for node, share, memory, disk in zip(NODES, (0.35, 0.6), (11, 19), (120, 465), strict=False):
+        manager.report_usage(
+            node, MachineStats(cpu_share=share, memory=memory * GIB, disk=disk * GIB, disk_size=500 * GIB)
+        )
+    visit(page, "/")
+    expect(page.get_by_role("region", name="Node atlas")).to_contain_text(
+        "CPU2.8 of 8Memory11 GiBDisk120 GiB"
+    )
+    wrong = page.get_by_role("region", name="Problems")
     expect(wrong.get_by_role("listitem")).to_have_count(2)
     expect(wrong).to_contain_text("2 insufficient memory")
-    expect(page.get_by_role("region", name="What is on its way")).to_contain_text("3 of 6 are new")
+    expect(page.get_by_role("region", name="Warnings and changes in progress")).to_contain_text(
+        "3 of 6 tasks replaced"
+    )
     expect(page.get_by_role("link", name=re.compile(r"shop_web\.\d: running"))).to_have_count(4)
     if picture := os.environ.get("SCREENSHOT"):
         page.screenshot(path=picture)
@@ -105,11 +119,13 @@ def test_a_service_is_found_by_typing_and_scaled(manager, page):
     page.get_by_role("combobox", name="Find").fill("web serv")
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", level=1, name="web")).to_be_visible()
+    expect(page.get_by_text("GREETING=••••••••")).to_be_visible()
+    page.get_by_role("button", name="Show values").click()
     expect(page.get_by_text("GREETING=<img src=x onerror=alert(1)>")).to_be_visible()
     page.get_by_role("button", name="Scale").click()
     page.get_by_label("Replicas").fill("2")
     page.keyboard.press("Enter")
-    expect(page.get_by_text("is to have 2 replicas")).to_be_visible()
+    expect(page.get_by_text("Scaling shop_web to 2 replicas")).to_be_visible()
     found = manager.objects(lambda view: view.service_named("shop_web"))
     assert found.spec.mode.replicas == 2
 
@@ -133,9 +149,9 @@ def test_a_service_is_removed(manager, page):
 def test_a_stack_is_removed_and_keeps_its_volumes(manager, page):
     visit(page, "/stacks/shop")
     page.get_by_role("button", name="Remove", exact=True).click()
-    expect(page.get_by_role("dialog")).to_contain_text("What stays, with its data: 1 volume (shop_data)")
+    expect(page.get_by_role("dialog")).to_contain_text("These volumes are kept: shop_data")
     page.get_by_role("dialog").get_by_role("button", name="Remove").click()
-    expect(page.get_by_text("shop is being removed")).to_be_visible()
+    expect(page.get_by_text("Removing shop.")).to_be_visible()
     assert page.url.endswith("/stacks")
     services = manager.objects(lambda view: [s for s in view.services() if s.spec.name.startswith("shop_")])
     assert all(each.pending_delete for each in services)

@@ -36,12 +36,13 @@ from pyswarm.api import (
     ExecOutputMessage,
     LogMessage,
     LogsRequest,
+    MachineStats,
     NodeCommand,
     NodeReply,
 )
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import NotFound, PyswarmError
-from pyswarm.objects import Object, Task, TaskStatus
+from pyswarm.objects import Node, Object, Task, TaskStatus
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 
@@ -168,7 +169,9 @@ class CliManager:
         rooms = (*reconcilers({}), Allocator(()), Scheduler()) if self._live else ()
         controller = self._controller = Controller(store, State(ids), rooms, clock)
         broker = LogBroker(ids)
-        dispatcher = Dispatcher(controller, Tracker(), broker, clock, ids, lambda: (), _same)
+        dispatcher = self._dispatcher = Dispatcher(
+            controller, Tracker(), broker, clock, ids, lambda: (), _same
+        )
         control = PlayedControl(
             controller, dispatcher, broker, Builder(check_network, _same, _same), clock, _facts(self._node_id)
         )
@@ -192,6 +195,10 @@ class CliManager:
     def report(self, task: Task, status: TaskStatus) -> None:
         """What the task's agent reports."""
         self.note(task, status=status)
+
+    def report_usage(self, node: Node, stats: MachineStats) -> None:
+        """Act as the node's agent reporting its machine's usage."""
+        self.objects(lambda view: self._dispatcher.figures.take_machine(node, stats))
 
     def note(self, obj: Object, **fields: Any) -> None:
         """What the managers write down of an object, if it is still there."""

@@ -18,6 +18,7 @@ from pyswarm.status import diagnosis, external, released, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import assess
 from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.pending_reasons import change_key, pending_reason
 from pyswarm.status.reasons import (
     copy_failure,
     reason,
@@ -222,3 +223,11 @@ def test_metrics_report_the_reason_code() -> None:
     lines = exposition(figures).decode().splitlines()
     assert 'pyswarm_service_unhealthy{reason="no_suitable_node",service_name="web"} 1.0' in lines
     assert 'pyswarm_service_unhealthy{reason="",service_name="db"} 0.0' in lines
+
+
+def test_a_pull_shows_its_elapsed_time_without_counting_as_a_change() -> None:
+    task = Task(
+        id="t", status=TaskStatus(state=TaskState.PREPARING, message="pulling image a", timestamp=100.0)
+    )
+    assert pending_reason(task, 112.0).text == "pulling image a (12 s)"
+    assert change_key(pending_reason(task, 112.0)) == change_key(pending_reason(task, 100.0))

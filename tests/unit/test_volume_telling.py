@@ -28,7 +28,7 @@ def test_events():
     steps = (DATA, FAILED, replace(DATA, move=VolumeMove(to="n2", group="v")), replace(DATA, node_id="n2"))
     events = [EventMessage(action="update", kind="volume", object=ObjectBox(volume=each)) for each in steps]
     said = [each["said"] for each in map(EventFormatter().tell, events)]
-    assert said[1:] == ["its backup has failed: full", "is moving", "has moved"]
+    assert said[1:] == ["backup failed: full", "is moving", "was moved"]
     assert (told(events[1])["error"], told(events[2])["moving"]) == ("full", "copying")
 
 

@@ -189,7 +189,7 @@ async def test_services_are_changed(tmp_path, path, body, changed):
         ("POST", "/api/nodes/n1/availability", {"availability": "asleep"}, 400, "drain"),
         ("POST", "/api/nodes/n1/role", {"role": "king"}, 400, "worker"),
         ("POST", "/api/nodes/n1/labels", {"labels": {"disk": 1}}, 400, "text"),
-        ("POST", "/api/volumes/v1/move", {}, 400, "name one"),
+        ("POST", "/api/volumes/v1/move", {}, 400, "specify the target node"),
         ("POST", "/api/secrets", {"data": "x"}, 400, "name"),
         ("DELETE", "/api/stacks/none", None, 404, "none"),
         ("GET", "/api/objects/king/x", None, 404, "kind"),

@@ -9,6 +9,7 @@ import pytest
 
 from pyswarm.api import EventMessage, ObjectBox
 from pyswarm.objects import (
+    Cluster,
     Node,
     NodeState,
     NodeStatus,
@@ -18,7 +19,15 @@ from pyswarm.objects import (
     TaskStatus,
     UpdateStatus,
 )
-from pyswarm.specs import STACK_LABEL, ContainerSpec, NodeSpec, ServiceMode, ServiceSpec, TaskSpec
+from pyswarm.specs import (
+    STACK_LABEL,
+    ClusterSpec,
+    ContainerSpec,
+    NodeSpec,
+    ServiceMode,
+    ServiceSpec,
+    TaskSpec,
+)
 from tests.unit.web_page import page_over
 from web.event_text import EventFormatter
 
@@ -67,7 +76,7 @@ def states(*found: TaskStatus) -> list[Task]:
                 TaskStatus(state=TaskState.RUNNING, health="unhealthy"),
                 TaskStatus(state=TaskState.FAILED, exit_code=3),
             ),
-            ["is prepared", None, "runs", "is unhealthy", "has failed: exit code 3"],
+            ["is being prepared", None, "is running", "is unhealthy", "failed: exit code 3"],
         ),
         (
             [
@@ -102,3 +111,11 @@ async def test_the_past_comes_first_and_then_what_happens(tmp_path: Path) -> Non
 
 
 FILE = "services: {a: {image: 'x:1'}}"
+
+
+def test_a_new_user_and_changed_settings_are_named() -> None:
+    formatter, cluster = EventFormatter(), Cluster(id="c")
+    assert formatter.tell(replace(event("create", cluster), kind="user"))["said"] == "was created"
+    formatter.tell(event("create", cluster))
+    changed = replace(cluster, spec=ClusterSpec(task_history_limit=1))
+    assert formatter.tell(event("update", changed))["said"] == "settings changed: task history limit"

@@ -19,14 +19,14 @@ export async function ask(method, path, body) {
   try {
     response = await fetch(path, request).catch((error) => (method === "GET" ? again() : Promise.reject(error)));
   } catch {
-    throw new Failure("The page's server does not answer. Where it was begun with `pyswarm ui`: does that still run?", 0, {});
+    throw new Failure("The web UI's server is not responding. If you started it with `pyswarm ui`, check that it is still running.", 0, {});
   }
   const text = await response.text();
   let found = {};
   try {
     found = JSON.parse(text);
   } catch {
-    if (response.ok) throw new Failure("The answer cannot be read.", response.status, {});
+    if (response.ok) throw new Failure("The server's response is not valid JSON.", response.status, {});
   }
   if (response.ok) return found;
   if (response.status === 401) dispatchEvent(new CustomEvent("signedout", { detail: found }));
@@ -43,6 +43,14 @@ export async function act(method, path, body, done) {
     fail(error.message);
     return null;
   }
+}
+
+/** Returns a `submit` function for `form`: it posts the values, merged with `more`, and then shows `done(values)`. */
+export function posting(path, done, more = {}) {
+  return async (values) => {
+    await ask("POST", path, { ...values, ...more });
+    if (done) say(done(values));
+  };
 }
 
 /** A stream: `message` gets each JSON value or ArrayBuffer; `closed` the server's reason, "" for none. */

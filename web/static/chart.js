@@ -1,16 +1,20 @@
-// A line over the last hour, and what it may not go above.
+// A line chart of the last hour, with a time axis and an optional limit.
 
 import { h } from "./dom.js";
 
 const WIDTH = 300;
 const HEIGHT = 64;
+const MINUTES = 60;
+const TICKS = [60, 45, 30, 15]; // minutes ago
 
-/** `values`, one a minute, the newest last; `limit` is drawn, 0 is none; `show` makes words of a value. */
+const clock = (minutesAgo) => new Date(Date.now() - minutesAgo * 60_000).toTimeString().slice(0, 5);
+
+/** `values` has one value per minute, the newest last. A `limit` of 0 is not drawn. `show` formats a value. */
 export function chart(label, values, now, limit, show) {
   const all = [...values, now];
   const most = Math.max(...all, 1e-9);
   const top = limit ? Math.max(most, limit) * 1.08 : most * 1.25;
-  const x = (i) => WIDTH - (all.length - 1 - i) * (WIDTH / 60);
+  const x = (i) => WIDTH - (all.length - 1 - i) * (WIDTH / MINUTES);
   const y = (value) => HEIGHT - (value / top) * HEIGHT;
   const line = all.map((value, i) => `${i ? "L" : "M"}${x(i).toFixed(1)} ${y(value).toFixed(1)}`).join("");
   return h(
@@ -21,9 +25,10 @@ export function chart(label, values, now, limit, show) {
       "svg",
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
       h("path", { class: "area", d: `${line}L${WIDTH} ${HEIGHT}L${x(0).toFixed(1)} ${HEIGHT}z` }),
-      h("path", { class: "line", d: line }),
+      h("path", { class: "grid", d: TICKS.map((ago) => `M${WIDTH * (1 - ago / MINUTES)} 0V${HEIGHT}`).join("") }),
+      h("path", { class: "line", d: `${line}h0` }),
       limit > 0 && h("path", { class: "limit", d: `M0 ${y(limit).toFixed(1)}H${WIDTH}` }),
     ),
-    h("div", { class: "row muted small" }, h("span", { class: "grow" }, all.length > 55 ? "an hour ago" : ""), h("span", {}, "now")),
+    h("div", { class: "axis muted small", "aria-hidden": "true" }, TICKS.map((ago) => h("span", {}, clock(ago))), h("span", {}, "now")),
   );
 }

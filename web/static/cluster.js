@@ -80,7 +80,7 @@ class State extends EventTarget {
       message: (message) => this.#take(message),
       closed: async (reason) => {
         this.live = false;
-        this.lost = reason || "The page's server does not answer.";
+        this.lost = reason || "The web UI's server is not responding.";
         this.#tell(new Set(["connection"]));
         const out = await ask("GET", "/api/session").then(() => false, (error) => error.status === 401);
         if (!out) setTimeout(() => this.start(), AGAIN);

@@ -181,14 +181,14 @@ customElements.define(
                   "span",
                   { key: name, class: name === this.#open ? "tab open" : "tab" },
                   h("button", { type: "button", "aria-pressed": String(name === this.#open), onclick: () => this.#look(name) }, name),
-                  name !== draft.main && h("button", { type: "button", class: "away", "aria-label": `Leave out ${name}`, onclick: () => this.#leaveOut(name) }, "×"),
+                  name !== draft.main && h("button", { type: "button", class: "away", "aria-label": `Remove ${name}`, onclick: () => this.#leaveOut(name) }, "×"),
                 ),
               ),
             ),
             isText
               ? h("code-editor", { own: true, data: { text, problems: problems.filter(here), name: this.#open }, ontyped: (event) => this.#write(this.#open, event.detail) })
-              : h("p", { class: "muted binary" }, "This file is no text."),
-            isText && !text && h("p", { class: "muted empty" }, "Drop a Compose file or its folder here, write one, or ", h("button", { type: "button", class: "link", onclick: () => this.#write(this.#open, EXAMPLE) }, "begin with an example"), "."),
+              : h("p", { class: "muted binary" }, "This is a binary file."),
+            isText && !text && h("p", { class: "muted empty" }, "Drop a Compose file or its folder here, write one, or ", h("button", { type: "button", class: "link", onclick: () => this.#write(this.#open, EXAMPLE) }, "start from an example"), "."),
           ),
           this.#mistakes(problems, warnings),
           h(
@@ -196,10 +196,10 @@ customElements.define(
             { class: "row" },
             h("label", { class: "name" }, h("span", {}, "Stack"), h("input", { name: "stack", value: draft.stack, required: true, pattern: "[^'\\x22\\s]+", placeholder: "shop", autocomplete: "off", spellcheck: "false", oninput: (event) => this.#named(event.target.value) })),
             h("span", { class: "grow" }),
-            h("button", { class: this.#plan ? "button" : "button primary", disabled: !text || problems.length > 0 || this.#reading || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Show the plan"),
+            h("button", { class: this.#plan ? "button" : "button primary", disabled: !text || problems.length > 0 || this.#reading || this.#busy !== "" }, this.#busy === "plan" ? "Planning …" : "Preview changes"),
           ),
-          this.#choice("prune", "Remove what the stack has and the file no longer names"),
-          this.#choice("resolve", "Ask the images' registries for their newest digests"),
+          this.#choice("prune", "Remove services that are no longer in the file (prune)"),
+          this.#choice("resolve", "Resolve image tags to their latest digests"),
         ),
         h("section", { class: "stack plan", "aria-live": "polite" }, this.#done ? this.#going() : this.#planned()),
       );
@@ -239,9 +239,9 @@ customElements.define(
       return h(
         "div",
         { class: "stack said-of-file", role: "status" },
-        this.#reading && !problems.length ? h("p", {}, h("span", { class: "badge" }, "Reading …")) : problems.length ? h("p", {}, h("span", { class: "badge bad" }, problems.length === 1 ? "1 mistake" : `${problems.length} mistakes`)) : h("p", {}, h("span", { class: "badge good" }, "No mistakes"), ` ${services.length === 1 ? "1 service" : `${services.length} services`}`),
+        this.#reading && !problems.length ? h("p", {}, h("span", { class: "badge" }, "Checking …")) : problems.length ? h("p", {}, h("span", { class: "badge bad" }, problems.length === 1 ? "1 error" : `${problems.length} errors`)) : h("p", {}, h("span", { class: "badge good" }, "The file is valid"), ` ${services.length === 1 ? "1 service" : `${services.length} services`}`),
         (problems.length > 0 || warnings.length > 0) && h("ul", { class: "mistakes" }, problems.map((each) => row(each, "bad")), warnings.map((each) => row(each, "busy"))),
-        missing.length > 0 && h("p", {}, "Named there, and not here: ", missing.map((name) => [h("button", { type: "button", class: "link", onclick: () => (this.#write(name, ""), this.#look(name)) }, `write ${name}`), " "]), "or drop them too."),
+        missing.length > 0 && h("p", {}, "Referenced files are missing: ", missing.map((name) => [h("button", { type: "button", class: "link", onclick: () => (this.#write(name, ""), this.#look(name)) }, `create ${name}`), " "]), "or drop them here."),
       );
     }
 
@@ -252,19 +252,19 @@ customElements.define(
 
     #planned() {
       const plan = this.#plan;
-      if (!plan) return h("p", { class: "muted hint" }, "The plan comes here: what a deploy would create, change and remove, in which order. Nothing happens before you say so.");
+      if (!plan) return h("p", { class: "muted hint" }, "The preview appears here: what the deploy would create, update and remove, in order. Nothing changes until you confirm.");
       const waves = plan.waves.map((wave) => wave.filter((change) => change.action !== "unchanged")).filter((wave) => wave.length);
       const words = Object.entries(plan.counts).filter(([action, count]) => count && action !== "unchanged").map(([action, count]) => `${count} to ${action}`);
       return [
-        h("h2", {}, waves.length ? `The plan: ${words.join(", ")}` : `${plan.stack} is up to date`),
-        plan.refused && h("p", { class: "refused" }, `The managers would refuse this: ${plan.refused}`),
+        h("h2", {}, waves.length ? `Changes: ${words.join(", ")}` : `${plan.stack} is up to date`),
+        plan.refused && h("p", { class: "refused" }, `This deploy would be rejected: ${plan.refused}`),
         plan.said.map((each) => h("p", { class: "warned" }, each)),
         h(
           "ol",
           { class: "waves" },
           waves.map((wave, i) => h("li", { key: `wave ${i}` }, h("h3", {}, i ? `Then` : "First"), h("ul", {}, wave.map((change) => this.#change(change))))),
         ),
-        h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : waves.length ? `Deploy ${plan.stack}` : "Deploy all the same")),
+        h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : waves.length ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];
     }
 
@@ -283,7 +283,7 @@ customElements.define(
       const { actions, warnings } = this.#done;
       const { services = [], waiting = 0, done, failed } = this.#progress ?? {};
       return [
-        h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} runs` : this.#over ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
+        h("h2", {}, failed ? `${draft.stack} did not converge` : done ? `${draft.stack} is running` : this.#over ? `${draft.stack} is deployed` : `Deploying ${draft.stack}`),
         warnings.map((each) => h("p", { class: "warned" }, each)),
         h(
           "ul",
@@ -298,11 +298,11 @@ customElements.define(
             ),
           ),
         ),
-        !done && !failed && waiting > 0 && services.every((each) => each.verdict === "stable") && h("p", { class: "muted" }, `All run. Watching for ${waiting} more seconds whether they stay.`),
+        !done && !failed && waiting > 0 && services.every((each) => each.verdict === "stable") && h("p", { class: "muted" }, `All tasks are running. Verifying that they are stable for ${waiting} more seconds.`),
         failed && h("pre", { class: "failed" }, failed),
         (done ?? []).map((each) => h("p", { class: "muted" }, each)),
-        h("details", {}, h("summary", {}, "What was done"), h("pre", {}, actions.join("\n") || "Nothing had to change.")),
-        h("div", { class: "row" }, h("a", { class: "button", href: `/stacks/${encodeURIComponent(draft.stack)}` }, "The stack"), h("a", { class: "button", href: `/logs?of=${encodeURIComponent(draft.stack)}` }, "Its logs")),
+        h("details", {}, h("summary", {}, "Changes made"), h("pre", {}, actions.join("\n") || "No changes were needed.")),
+        h("div", { class: "row" }, h("a", { class: "button", href: `/stacks/${encodeURIComponent(draft.stack)}` }, "Show stack"), h("a", { class: "button", href: `/logs?of=${encodeURIComponent(draft.stack)}` }, "Show logs")),
       ];
     }
   },

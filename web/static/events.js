@@ -10,7 +10,7 @@ import { View } from "./view.js";
 const MOST = 20_000; // events that are kept
 const STEP = 200; // rows that are shown at first, and more of each time
 const AGAIN = 1000; // milliseconds until a lost stream is taken up again
-const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs" };
+const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users" };
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
 
@@ -48,7 +48,7 @@ customElements.define(
           this.update();
         },
         closed: (reason) => {
-          this.#lost = reason || "The connection broke off.";
+          this.#lost = reason || "The connection was lost.";
           this.#timer = setTimeout(() => this.#follow(), AGAIN);
           this.update();
         },
@@ -106,21 +106,21 @@ customElements.define(
           "div",
           { class: "row" },
           h("h1", {}, "Events"),
-          h("label", { class: "grow seek" }, h("span", { class: "visually-hidden" }, "Only events with this text"), h("input", { type: "search", placeholder: "Only events with …", value: query.get("find") ?? "", oninput: this.#typed })),
+          h("label", { class: "grow seek" }, h("span", { class: "visually-hidden" }, "Search the events"), h("input", { type: "search", placeholder: "Search", value: query.get("find") ?? "", oninput: this.#typed })),
           h(
             "label",
             {},
-            h("span", { class: "visually-hidden" }, "Of what"),
-            h("select", { value: query.get("kind") ?? "", onchange: (event) => this.#with({ kind: event.target.value }) }, h("option", { value: "" }, "Of everything"), Object.entries(KINDS).map(([value, text]) => h("option", { value }, text))),
+            h("span", { class: "visually-hidden" }, "Type"),
+            h("select", { value: query.get("kind") ?? "", onchange: (event) => this.#with({ kind: event.target.value }) }, h("option", { value: "" }, "All types"), Object.entries(KINDS).map(([value, text]) => h("option", { value }, text))),
           ),
-          choice("trouble", "Trouble"),
-          choice("people", "By people"),
+          choice("trouble", "Problems"),
+          choice("people", "By users"),
         ),
-        query.get("of") && h("p", {}, "Of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#with({ of: "" }) }, "Show all")),
-        this.#lost && h("p", { class: "muted", role: "status" }, `${this.#lost} Trying again …`),
+        query.get("of") && h("p", {}, "Events of ", h("strong", {}, query.get("of")), " ", h("button", { class: "button quiet", onclick: () => this.#with({ of: "" }) }, "Show all")),
+        this.#lost && h("p", { class: "muted", role: "status" }, `${this.#lost} Retrying …`),
         [...days].map(([day, events]) => h("section", { key: day, class: "day" }, h("h2", {}, day), h("ol", {}, events.map(row)))),
-        !found.length && h("p", { class: "muted" }, !this.#read ? "Reading …" : this.#events.length ? "No event is like this." : "Nothing has happened since these managers began to lead."),
-        more && h("button", { class: "button", onclick: () => ((this.#rows += STEP), this.update()) }, "Show older ones"),
+        !found.length && h("p", { class: "muted" }, !this.#read ? "Loading …" : this.#events.length ? "No event matches the filter." : "There have been no events since the current leader was elected."),
+        more && h("button", { class: "button", onclick: () => ((this.#rows += STEP), this.update()) }, "Show older events"),
       );
     }
 

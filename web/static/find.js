@@ -3,6 +3,7 @@
 import { cluster, hostOf, nameOf } from "./cluster.js";
 import { h, render } from "./dom.js";
 import { go } from "./router.js";
+import { may } from "./session.js";
 import { views } from "./views.js";
 
 const MOST = 40;
@@ -17,7 +18,7 @@ const KINDS = [
 ];
 
 function* everything() {
-  for (const view of views) if (view.menu) yield { kind: "Go to", name: view.title, href: view.path };
+  for (const view of views) if (view.menu && may(view.needs ?? "viewer")) yield { kind: "Go to", name: view.title, href: view.path };
   for (const stack of stackNames()) yield { kind: "Stack", name: stack, href: `/stacks/${encodeURIComponent(stack)}` };
   for (const [kind, word, href] of KINDS) {
     for (const object of cluster.all(kind)) {
@@ -89,7 +90,7 @@ export function find() {
       }),
       h(
         "ul",
-        { id: "found", role: "listbox", "aria-label": "Found" },
+        { id: "found", role: "listbox", "aria-label": "Results" },
         found.map((each, i) =>
           h(
             "li",
@@ -99,7 +100,7 @@ export function find() {
           ),
         ),
       ),
-      found.length === 0 && h("p", { class: "muted" }, "Nothing of that name."),
+      found.length === 0 && h("p", { class: "muted" }, "No matches."),
     ]);
     box.querySelector('[aria-selected="true"]')?.scrollIntoView({ block: "nearest" });
   };

@@ -25,7 +25,7 @@ export function graph(services) {
   const y = (service) => places.get(service).row * (HEIGHT + DOWN);
   return h(
     "div",
-    { class: "scroll", tabindex: "0", role: "group", "aria-label": "What waits for what" },
+    { class: "scroll", tabindex: "0", role: "group", "aria-label": "Dependencies" },
     h(
       "div",
       { class: "graph", style: { width: `${width}px`, height: `${height}px` } },
@@ -46,7 +46,7 @@ export function graph(services) {
             class: `box ${conditionOfService(service).tone}`,
             href: linkTo.service(service),
             style: { left: `${x(service)}px`, top: `${y(service)}px` },
-            title: (service.spec.depends_on ?? []).map((dep) => `waits for ${dep.service} (${WORDS[dep.condition] ?? "started"})`).join("\n") || undefined,
+            title: (service.spec.depends_on ?? []).map((dep) => `depends on ${dep.service} (${WORDS[dep.condition] ?? "started"})`).join("\n") || undefined,
           },
           h("strong", { class: "cut" }, shortName(service)),
           badge(conditionOfService(service)),

@@ -194,9 +194,9 @@ export class LogLines extends HTMLElement {
       h(
         "div",
         { class: "row end" },
-        h("a", { class: "button quiet", href: `/tasks/${encodeURIComponent(line.task.id)}`, onclick: () => close() }, "Its task"),
-        this.#find && h("button", { class: "button quiet", onclick: () => close(true) }, "What is around it"),
-        h("button", { class: "button", onclick: () => navigator.clipboard.writeText(text).then(() => say("The line is copied.")) }, "Copy"),
+        h("a", { class: "button quiet", href: `/tasks/${encodeURIComponent(line.task.id)}`, onclick: () => close() }, "Show task"),
+        this.#find && h("button", { class: "button quiet", onclick: () => close(true) }, "Show surrounding lines"),
+        h("button", { class: "button", onclick: () => navigator.clipboard.writeText(text).then(() => say("Copied.")) }, "Copy"),
         h("button", { class: "button primary", onclick: () => close() }, "Close"),
       ),
     ], { wide: true });

@@ -2,7 +2,7 @@
 
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { LogStream } from "./logstream.js";
+import { LogStream, searchError } from "./logstream.js";
 import "./loglines.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
@@ -87,12 +87,12 @@ customElements.define(
           "div",
           { class: "row bar" },
           h("h1", {}, "Logs"),
-          h("label", { class: "of" }, h("span", { class: "visually-hidden" }, "Whose"), this.#whose(of)),
+          h("label", { class: "of" }, h("span", { class: "visually-hidden" }, "Source"), this.#whose(of)),
           h(
             "label",
             { class: "grow seek" },
-            h("span", { class: "visually-hidden" }, "Only lines with this text"),
-            h("input", { type: "search", placeholder: "Only lines with …", value: find, spellcheck: "false", oninput: this.#typed }),
+            h("span", { class: "visually-hidden" }, "Search the logs"),
+            h("input", { type: "search", placeholder: "Search: text or /regex/", value: find, spellcheck: "false", oninput: this.#typed }),
           ),
           h(
             "label",
@@ -101,25 +101,26 @@ customElements.define(
             h(
               "select",
               { value: String(level), onchange: (event) => this.#with({ level: event.target.value === "0" ? "" : event.target.value }) },
-              [["0", "All levels"], ["1", "From info"], ["2", "From warnings"], ["3", "Errors"]].map(([value, text]) => h("option", { value }, text)),
+              [["0", "All levels"], ["1", "Info and above"], ["2", "Warnings and errors"], ["3", "Errors"]].map(([value, text]) => h("option", { value }, text)),
             ),
           ),
           h(
             "label",
             { class: "at" },
-            h("span", { class: "visually-hidden" }, "Lines before this time"),
+            h("span", { class: "visually-hidden" }, "Show lines before this time"),
             h("input", { type: "datetime-local", step: 1, value: this.route.query.get("at") ?? "", onchange: (event) => this.#with({ at: event.target.value }) }),
           ),
-          h("button", { class: "button", "aria-pressed": String(stream.paused), disabled: stream.state !== "live", onclick: () => stream.pause(!stream.paused) }, stream.paused ? "Go on" : "Pause"),
+          h("button", { class: "button", "aria-pressed": String(stream.paused), disabled: stream.state !== "live", onclick: () => stream.pause(!stream.paused) }, stream.paused ? "Resume" : "Pause"),
           h("a", { class: "button", href: stream.file, download: "" }, "Download"),
         ),
+        searchError(find) && h("p", { class: "bad-text small", role: "alert", key: "search" }, searchError(find)),
         stream.warnings.length > 0 && h("ul", { class: "warnings" }, stream.warnings.slice(-3).map((each) => h("li", {}, each))),
         h(
           "div",
           { class: "pane" },
           h("log-lines", { own: true, data: { stream, find, one }, onfollowed: this.#changed, onaround: this.#around }),
           !stream.shown.length && h("p", { class: "none muted" }, this.#nothing()),
-          this.#lines && (!this.#lines.following || stream.state === "past") && stream.shown.length > 0 && h("button", { class: "button primary newest", onclick: this.#newest }, "To the newest lines"),
+          this.#lines && (!this.#lines.following || stream.state === "past") && stream.shown.length > 0 && h("button", { class: "button primary newest", onclick: this.#newest }, "Jump to the newest lines"),
         ),
         h("p", { class: "row state small muted", role: "status" }, this.#state()),
       ];
@@ -138,7 +139,7 @@ customElements.define(
       return h(
         "select",
         { value: chosen, onchange: (event) => this.#with({ of: event.target.value.split("\n"), at: "" }) },
-        h("option", { value: "" }, "Everything"),
+        h("option", { value: "" }, "All services"),
         chosen && !names.has(chosen) && h("option", { value: chosen, key: "chosen" }, of.map(named).join(", ")),
         stacks.length > 0 && h("optgroup", { label: "Stacks", key: "stacks" }, stacks.map(option)),
         h("optgroup", { label: "Services", key: "services" }, services.map((each) => option(nameOf(each)))),
@@ -167,21 +168,22 @@ customElements.define(
     #nothing() {
       const stream = this.#stream;
       if (stream.state === "broken") return stream.reason;
-      if (stream.loading || stream.state === "loading") return "Reading …";
-      return stream.lines.length ? "No line of those that were read has this." : "Nothing has been written yet.";
+      if (stream.loading || stream.state === "loading") return "Loading …";
+      if (stream.lines.length) return "No loaded line matches the filter.";
+      return stream.warnings.length ? "The logs could not be fetched. See the warning above." : "There are no log lines yet.";
     }
 
     #state() {
       const stream = this.#stream;
       const count = `${stream.shown.length.toLocaleString()} lines`;
       const words = {
-        loading: "Reading …",
-        live: stream.paused ? "Paused: new lines wait on their nodes" : stream.held ? "New lines wait until you are back at the end" : "Live",
-        past: "New lines are not shown here",
-        broken: `${stream.reason} Trying again …`,
+        loading: "Loading …",
+        live: stream.paused ? "Paused" : stream.held ? "Paused until you scroll to the end" : "Live",
+        past: "Showing older lines only",
+        broken: `${stream.reason} Retrying …`,
       };
       const late = stream.state === "live" && !stream.paused && stream.late > 3 && `${Math.round(stream.late)} s behind`;
-      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad" }[stream.state] ?? ""}` }, words[stream.state]), count, late && ` · ${late}`, stream.loading && " · reading older lines …"];
+      return [h("span", { class: `badge ${{ live: stream.held ? "busy" : "good", broken: "bad" }[stream.state] ?? ""}` }, words[stream.state]), count, late && ` · ${late}`, stream.loading && " · loading older lines …"];
     }
   },
 );

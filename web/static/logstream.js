@@ -44,8 +44,13 @@ export function matcher(find) {
   try {
     return find ? new RegExp(expression ? expression[1] : find.replace(/[.*+?^${}()|[\]\\]/g, "\\$&"), "i") : null;
   } catch {
-    return null; // half typed
+    return null; // see searchError
   }
+}
+
+/** Returns why a search cannot be used, or null. */
+export function searchError(find) {
+  return find && !matcher(find) ? `${find} is not a valid regular expression, so the lines are not filtered.` : null;
 }
 
 /** Tells of a "change". The lines that pass the filter are `shown`; `lost` counts those that went at their front. */
@@ -227,7 +232,7 @@ export class LogStream extends EventTarget {
         this.#tell();
       },
       closed: (reason) => {
-        this.#become("broken", reason || "The connection broke off.");
+        this.#become("broken", reason || "The connection was lost.");
         this.#timer = setTimeout(() => this.#follow({ seconds: 5 }), AGAIN);
       },
     });

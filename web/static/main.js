@@ -56,9 +56,9 @@ function outside(reason, auth = "token") {
     h(
       "div",
       { class: "outside card" },
-      h("h1", {}, "This page is somebody's own"),
+      h("h1", {}, "You need a sign-in link"),
       reason && h("p", { class: "bad-text" }, reason),
-      h("p", {}, "It opens with the address that this command prints, once for each:"),
+      h("p", {}, "This command prints a link that signs in one browser, once:"),
       h("pre", {}, "pyswarm ui"),
     ),
   ]);
@@ -75,10 +75,12 @@ addEventListener("signedout", (event) => {
 
 function frame() {
   render(document.getElementById("top"), [
-    h("a", { class: "brand", href: "/", "aria-label": "pyswarm: to the first view" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
+    h("a", { class: "brand", href: "/", "aria-label": "pyswarm overview" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
+    h("span", { class: "who cluster cut", title: `Cluster ${session.cluster.id}` }, clusterName()),
     h("span", { class: "grow" }),
     h("button", { class: "search", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
-    h("button", { class: "round", onclick: turn, "aria-label": isDark() ? "Light colours" : "Dark colours", title: isDark() ? "Light colours" : "Dark colours" }, icon(isDark() ? "sun" : "moon")),
+    h("button", { class: "round", onclick: turn, "aria-label": isDark() ? "Light theme" : "Dark theme", title: isDark() ? "Light theme" : "Dark theme" }, icon(isDark() ? "sun" : "moon")),
+    h("span", { class: "who cut", title: `Signed in as ${session.person.name} (${session.person.role})` }, session.person.name),
     session.auth === "password" &&
       h("button", { class: "round", onclick: password, "aria-label": "Change your password", title: "Change your password" }, icon("secrets")),
     session.auth === "password" &&
@@ -102,6 +104,12 @@ function frame() {
   ]);
 }
 
+/** Most clusters keep the name "default", so the start of the id tells those apart. */
+function clusterName() {
+  const { name, id } = session.cluster;
+  return name && name !== "default" ? name : `cluster ${id.slice(0, 8)}`;
+}
+
 function more(shown) {
   dialog("More", (close) =>
     h(
@@ -113,10 +121,10 @@ function more(shown) {
 }
 
 async function password() {
-  const { ownPassword } = await import("./people.js");
+  const { ownPassword } = await import("./users.js");
   if (!(await ownPassword())) return;
   session.person = null;
-  outside("Your password is changed.", "password");
+  outside("Your password was changed. Sign in again.", "password");
 }
 
 async function leave() {
@@ -159,7 +167,7 @@ cluster.addEventListener("change", (event) => {
 /** A connection that is back at once is not worth a word. */
 function lost() {
   const told = lostSince && Date.now() - lostSince >= BLINK;
-  render(document.getElementById("lost"), told ? [icon("warn"), h("p", {}, h("strong", {}, "What you see may be old. "), cluster.lost)] : []);
+  render(document.getElementById("lost"), told ? [icon("warn"), h("p", {}, h("strong", {}, "This view may be out of date. "), cluster.lost)] : []);
 }
 
 // Only the user's own input keeps a session alive. The terminal's frame reports its keys as "activity".
@@ -174,7 +182,7 @@ for (const name of ["pointerdown", "keydown", "wheel", "activity"]) addEventList
 let before = "";
 addEventListener("keydown", (event) => {
   const typing = event.target.closest?.("input, textarea, select, [contenteditable], .terminal, dialog");
-  if (typing || event.ctrlKey || event.metaKey || event.altKey || !session.person) return;
+  if (typing || document.querySelector("view-shell.connecting") || event.ctrlKey || event.metaKey || event.altKey || !session.person) return;
   if (event.key === "/") {
     event.preventDefault();
     find();
@@ -188,8 +196,8 @@ addEventListener("keydown", (event) => {
 });
 
 function keys() {
-  const rows = [["/", "Find by name"], ...views.filter((v) => v.key).map((v) => [`g ${v.key}`, v.title]), ["?", "These keys"], ["Esc", "Close what is open"]];
-  dialog("Keys", () => h("dl", { class: "keys" }, rows.map(([key, what]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, what)])));
+  const rows = [["/", "Find by name"], ...views.filter((v) => v.key).map((v) => [`g ${v.key}`, v.title]), ["?", "Show this list"], ["Esc", "Close a dialog"]];
+  dialog("Keyboard shortcuts", () => h("dl", { class: "keys" }, rows.map(([key, what]) => [h("dt", {}, key.split(" ").map((each) => h("kbd", {}, each))), h("dd", {}, what)])));
 }
 
 begin();

@@ -1,6 +1,6 @@
 // Networks, and who is on them.
 
-import { act } from "./api.js";
+import { act, posting } from "./api.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
@@ -11,7 +11,7 @@ import { may } from "./session.js";
 import { View } from "./view.js";
 
 const encrypted = (network) => !["false", "0", undefined].includes((network.spec.driver?.options ?? {}).encrypted?.toLowerCase());
-const kindOf = (network) => [network.spec.driver?.name ?? "overlay", network.spec.ingress && "for published ports", network.spec.internal && "internal", encrypted(network) && "encrypted", network.spec.attachable && "attachable"].filter(Boolean).join(", ");
+const kindOf = (network) => [network.spec.driver?.name ?? "overlay", network.spec.ingress && "ingress", network.spec.internal && "internal", encrypted(network) && "encrypted", network.spec.attachable && "attachable"].filter(Boolean).join(", ");
 
 /** `{task, address}` of all that are on it now. */
 function members(network) {
@@ -33,7 +33,7 @@ customElements.define(
       title(name ?? "Networks");
       if (name === undefined) return this.#all();
       const network = cluster.named("network", name);
-      if (!network) return [h("h1", {}, name), cluster.synced && empty(`There is no network called ${name} (any more).`, h("p", {}, h("a", { href: "/networks" }, "All networks")))];
+      if (!network) return [h("h1", {}, name), cluster.synced && empty(`There is no network named ${name}.`, h("p", {}, h("a", { href: "/networks" }, "All networks")))];
       return this.#one(network);
     }
 
@@ -41,7 +41,7 @@ customElements.define(
       const networks = cluster.all("network");
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Networks"), may("operator") && h("button", { class: "button", onclick: create }, icon("plus"), "New network")),
-        networks.length === 0 && cluster.synced && empty("There are none: a stack brings its own."),
+        networks.length === 0 && cluster.synced && empty("There are no networks. Deploying a stack creates its networks."),
         networks.length > 0 &&
           h(
             "section",
@@ -49,7 +49,7 @@ customElements.define(
             h(
               "table",
               { class: "list folds" },
-              h("thead", {}, h("tr", {}, ["Network", "Stack", "Subnet", "Services", "Kind"].map((each) => h("th", { scope: "col" }, each)))),
+              h("thead", {}, h("tr", {}, ["Network", "Stack", "Subnet", "Services", "Type"].map((each) => h("th", { scope: "col" }, each)))),
               h(
                 "tbody",
                 {},
@@ -61,7 +61,7 @@ customElements.define(
                     h("td", { "data-label": "Stack" }, stackOf(network) && h("a", { href: linkTo.stack(stackOf(network)) }, stackOf(network))),
                     h("td", { "data-label": "Subnet", class: "mono" }, (network.pools ?? []).map((pool) => pool.subnet).join(", ")),
                     h("td", { "data-label": "Services" }, String(users(network).length)),
-                    h("td", { "data-label": "Kind", class: "muted" }, kindOf(network)),
+                    h("td", { "data-label": "Type", class: "muted" }, kindOf(network)),
                   ),
                 ),
               ),
@@ -80,9 +80,9 @@ customElements.define(
           { class: "stack" },
           h(
             "section",
-            { class: "card", "aria-label": "What it is" },
+            { class: "card", "aria-label": "Details" },
             facts([
-              ["Kind", kindOf(network)],
+              ["Type", kindOf(network)],
               ["Stack", stackOf(network) && h("a", { href: linkTo.stack(stackOf(network)) }, stackOf(network))],
               ["Subnet", (network.pools ?? []).map((pool) => h("p", { key: pool.subnet, class: "mono" }, pool.subnet))],
               ["Services", vips.map(({ service, addr }) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name), " ", h("code", {}, addr)))],
@@ -90,10 +90,10 @@ customElements.define(
           ),
           h(
             "section",
-            { class: "card", "aria-label": "Who is on it" },
-            h("h2", {}, "Who is on it"),
+            { class: "card", "aria-label": "Attached tasks" },
+            h("h2", {}, "Attached tasks"),
             found.length === 0
-              ? h("p", { class: "muted" }, "Nobody.")
+              ? h("p", { class: "muted" }, "No tasks are attached.")
               : h(
                   "table",
                   { class: "list folds" },
@@ -120,12 +120,12 @@ customElements.define(
   },
 );
 
-async function create() {
-  const given = await form("New network", [{ name: "name", label: "Name", required: true }], { text: "Services of any stack can be on it: `external: true` in their Compose files.".replaceAll("`", ""), yes: "Create" });
-  if (given) await act("POST", "/api/networks", given, `${given.name} is there.`);
+function create() {
+  const text = "Any stack can use this network by declaring it as external in its Compose file.";
+  return form("New network", [{ name: "name", label: "Name", required: true }], { text, yes: "Create", submit: posting("/api/networks", ({ name }) => `Created ${name}.`) });
 }
 
 async function remove(network) {
   const yes = await confirm(`Remove ${network.spec.name}?`, { yes: "Remove", danger: true });
-  if (yes && (await act("DELETE", `/api/networks/${network.id}`, undefined, `${network.spec.name} is removed.`))) go("/networks");
+  if (yes && (await act("DELETE", `/api/networks/${network.id}`, undefined, `Removed ${network.spec.name}.`))) go("/networks");
 }

@@ -1,15 +1,16 @@
 // The machines of the cluster, and how further ones join.
 
-import { act } from "./api.js";
+import { act, ask } from "./api.js";
 import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, use } from "./figures.js";
+import { follow, useOfNode } from "./usage.js";
 import { icon } from "./icons.js";
 import { confirm, dialog, form } from "./notices.js";
-import { alive, badge, conditionOf, conditionOfNode, copied, empty, facts, linkTo, meter, plural, since, size, stateOfNode, troubleOf, wanted } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, copied, empty, facts, linkTo, nodeMeters, plural, since, size, stateOfNode, troubleOf, wanted } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
+import "./upgrade.js";
 import { View } from "./view.js";
 
 const availabilityOf = (node) => node.spec.availability ?? "active";
@@ -27,7 +28,7 @@ function boundToNode(task, node) {
 customElements.define(
   "view-nodes",
   class extends View {
-    watches = ["node", "task", "volume", "said", "figures"];
+    watches = ["node", "task", "volume", "said", "usage"];
     ticks = true;
     #disks = {};
 
@@ -52,7 +53,7 @@ customElements.define(
       const node = name === undefined ? undefined : cluster.named("node", name);
       this.#follow(node ? [node.id] : []);
       if (name === undefined) return this.#all();
-      if (!node) return [h("h1", {}, name), cluster.synced && empty(`There is no node called ${name} (any more).`, h("p", {}, h("a", { href: "/nodes" }, "All nodes")))];
+      if (!node) return [h("h1", {}, name), cluster.synced && empty(`There is no node named ${name}.`, h("p", {}, h("a", { href: "/nodes" }, "All nodes")))];
       return this.#one(node);
     }
 
@@ -60,15 +61,17 @@ customElements.define(
 
     #all() {
       const nodes = cluster.all("node");
+      const versions = new Set(nodes.map((node) => node.description?.engine_version).filter(Boolean));
       return [
-        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Nodes"), may("admin") && h("button", { class: "button primary", onclick: join }, icon("plus"), "Add a machine")),
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Nodes"), may("admin") && h("button", { class: "button primary", onclick: join }, icon("plus"), "Add a node")),
+        versions.size > 1 && h("p", { class: "muted versions", key: "versions" }, `The nodes run different versions (${[...versions].sort(byName).join(", ")}). During an upgrade, a node's page shows its current step.`),
         h(
           "section",
-          { class: "card", "aria-label": "Nodes" },
+          { class: "card scroll", key: "nodes", "aria-label": "Nodes" },
           h(
             "table",
             { class: "list folds nodes" },
-            h("thead", {}, h("tr", {}, ["Node", "State", "Role", "Tasks", "CPU", "Memory", "Address"].map((each) => h("th", { scope: "col" }, each)))),
+            h("thead", {}, h("tr", {}, ["Node", "State", "Role", "Tasks", "CPU", "Memory", "Disk", "Version", "Address"].map((each) => h("th", { scope: "col" }, each)))),
             h("tbody", {}, nodes.map((node) => this.#row(node))),
           ),
         ),
@@ -76,8 +79,8 @@ customElements.define(
     }
 
     #row(node) {
-      const used = use("node", node.id);
-      const { nano_cpus: cpus = 0, memory = 0 } = node.description?.resources ?? {};
+      const used = useOfNode(node.id);
+      const meters = used && stateOfNode(node) !== "down" ? nodeMeters(node, used, false) : [];
       return h(
         "tr",
         { key: node.id },
@@ -85,8 +88,8 @@ customElements.define(
         h("td", { "data-label": "State" }, badge(conditionOfNode(node))),
         h("td", { "data-label": "Role" }, role(node)),
         h("td", { "data-label": "Tasks" }, String(tasksOn(node).length)),
-        h("td", { "data-label": "CPU" }, used ? meter("", used.cpu, cpus / 1e9, `${used.cpu.toFixed(1)} of ${cpus / 1e9}`) : String(cpus / 1e9)),
-        h("td", { "data-label": "Memory" }, used ? meter("", used.memory, memory, size(used.memory)) : size(memory)),
+        ["CPU", "Memory", "Disk"].map((label, i) => h("td", { "data-label": label }, meters[i])),
+        h("td", { "data-label": "Version" }, node.description?.engine_version),
         h("td", { "data-label": "Address", class: "mono" }, node.status?.addr),
       );
     }
@@ -95,7 +98,7 @@ customElements.define(
 
     #one(node) {
       const about = node.description ?? {};
-      const used = use("node", node.id);
+      const used = useOfNode(node.id);
       const { nano_cpus: cpus = 0, memory = 0 } = about.resources ?? {};
       const tasks = tasksOn(node).sort((a, b) => byName(nameOf(a), nameOf(b)));
       return [
@@ -104,32 +107,37 @@ customElements.define(
           "div",
           { class: "stack" },
           troubleOf("node", node.id),
+          may("admin") && h("node-upgrade", { own: true, key: `upgrade ${node.id}`, node: node.id }),
           h(
             "div",
             { class: "pair", key: "pair" },
             h(
               "section",
-              { class: "card", "aria-label": "What its tasks use" },
-              h("h2", {}, "What its tasks use"),
+              { class: "card", "aria-label": "Resource usage" },
+              h("h2", {}, used?.containers ? "Resource usage of its containers" : "Resource usage"),
               used
-                ? [chart("CPU", used.cpuHour, used.cpu, cpus / 1e9, (value) => `${+value.toFixed(1)}`), chart("Memory", used.memoryHour, used.memory, memory, size)]
-                : h("p", { class: "muted" }, "Nothing is known yet."),
+                ? [
+                    chart("CPU cores", used.hour.cpu, used.cpu, cpus / 1e9, (value) => `${+value.toFixed(1)}`),
+                    chart("Memory", used.hour.memory, used.memory, memory, size),
+                    used.disk_size > 0 && chart("Disk", used.hour.disk, used.disk, used.disk_size, size),
+                  ]
+                : h("p", { class: "muted" }, "No data has been reported."),
               this.#disk(node),
             ),
             h(
               "section",
-              { class: "card", "aria-label": "What it is" },
-              h("h2", {}, "What it is"),
+              { class: "card", "aria-label": "Details" },
+              h("h2", {}, "Details"),
               facts([
                 ["Role", role(node)],
-                [stateOfNode(node) === "ready" ? "Ready for" : "So for", since(node.status?.since)],
+                [{ ready: "Ready for", down: "Down for" }[stateOfNode(node)] ?? "In this state for", since(node.status?.since)],
                 ["Address", h("span", { class: "mono" }, node.status?.addr ?? "")],
-                ["Machine", [about.os_name, about.platform?.architecture, about.kernel].filter(Boolean).join(" · ")],
-                ["pyswarm", about.engine_version],
+                ["System", [about.os_name, about.platform?.architecture, about.kernel].filter(Boolean).join(" · ")],
+                ["Version", about.engine_version],
                 ["Devices", (about.devices ?? []).join(", ")],
                 ["Volumes", volumesOn(node).length > 0 && volumesOn(node).map((volume) => h("p", { key: volume.id }, h("a", { class: "break", href: linkTo.volume(volume) }, volume.spec.name), !volume.copies?.length && h("span", { class: "muted" }, " (only copy)")))],
                 ["Labels", this.#labels(node)],
-                ["Events", h("a", { href: `/events?of=${encodeURIComponent(nameOf(node))}` }, "What happened to it")],
+                ["Events", h("a", { href: `/events?of=${encodeURIComponent(nameOf(node))}` }, "Show events")],
               ]),
             ),
           ),
@@ -141,7 +149,7 @@ customElements.define(
               h(
                 "table",
                 { class: "list folds" },
-                h("thead", {}, h("tr", {}, ["Task", "State", "For"].map((each) => h("th", { scope: "col" }, each)))),
+                h("thead", {}, h("tr", {}, ["Task", "State", "Age"].map((each) => h("th", { scope: "col" }, each)))),
                 h(
                   "tbody",
                   {},
@@ -150,8 +158,8 @@ customElements.define(
                       "tr",
                       { key: task.id },
                       h("td", {}, h("a", { class: "strong break", href: linkTo.task(task) }, nameOf(task))),
-                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !wanted(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " waits for its volume" : " is being rescheduled")),
-                      h("td", { "data-label": "For", class: "muted" }, since(task.status?.timestamp)),
+                      h("td", { "data-label": "State" }, badge(conditionOf(task)), !wanted(task) && h("span", { class: "muted" }, boundToNode(task, node) ? " is waiting for its volume" : " is being rescheduled")),
+                      h("td", { "data-label": "Age", class: "muted" }, since(task.status?.timestamp)),
                     ),
                   ),
                 ),
@@ -168,12 +176,12 @@ customElements.define(
       const drained = availabilityOf(node) === "drain";
       return [
         drained || availabilityOf(node) === "pause"
-          ? h("button", { key: "work", class: "button primary", onclick: () => act("POST", `${path}/availability`, { availability: "active" }, `${name} takes tasks again.`) }, icon("start"), "Let it work")
+          ? h("button", { key: "work", class: "button primary", onclick: () => activate(node) }, icon("start"), "Activate")
           : [
-              h("button", { key: "pause", class: "button", onclick: () => act("POST", `${path}/availability`, { availability: "pause" }, `${name} takes no new tasks.`), title: "It keeps its tasks, and gets no new ones" }, icon("stop"), "Pause"),
+              h("button", { key: "pause", class: "button", onclick: () => act("POST", `${path}/availability`, { availability: "pause" }, `Paused ${name}.`), title: "Keep its tasks, but assign no new ones" }, icon("stop"), "Pause"),
               h("button", { key: "drain", class: "button", onclick: () => drain(node) }, icon("leave"), "Drain"),
             ],
-        h("button", { key: "role", class: "button", onclick: () => turn(node) }, icon("people"), roleOf(node) === "manager" ? "Make it a worker" : "Make it a manager"),
+        h("button", { key: "role", class: "button", onclick: () => turn(node) }, icon("people"), roleOf(node) === "manager" ? "Demote" : "Promote"),
         stateOfNode(node) !== "ready" && h("button", { key: "remove", class: "button", onclick: () => removeNode(node) }, icon("remove"), "Remove"),
       ];
     }
@@ -182,7 +190,7 @@ customElements.define(
       const labels = Object.entries(node.spec.labels ?? {});
       return [
         labels.map(([name, value]) => h("p", { key: name, class: "mono break" }, `${name}=${value}`)),
-        may("admin") && h("button", { class: "link", key: "edit", onclick: () => editLabels(node) }, labels.length ? "Change" : "Add one"),
+        may("admin") && h("button", { class: "link", key: "edit", onclick: () => editLabels(node) }, labels.length ? "Edit labels" : "Add labels"),
       ];
     }
 
@@ -196,7 +204,7 @@ customElements.define(
           ["Build cache", taken(found.build_cache)],
         ]);
       }
-      return stateOfNode(node) === "ready" && h("button", { class: "link", onclick: () => this.#ask(node) }, "What is on its disk?");
+      return stateOfNode(node) === "ready" && h("button", { class: "link", onclick: () => this.#ask(node) }, "Show disk usage by type");
     }
 
     async #ask(node) {
@@ -208,75 +216,79 @@ customElements.define(
 );
 
 function taken([bytes, spare] = [0, 0]) {
-  return [size(bytes), spare > 1e6 && h("span", { class: "muted" }, `, of which ${size(spare)} are not needed`)];
+  return [size(bytes), spare > 1e6 && h("span", { class: "muted" }, `, ${size(spare)} reclaimable`)];
 }
 
 function role(node) {
   const { leader, reachability } = node.manager_status ?? {};
-  if (roleOf(node) !== (node.role ?? "worker")) return `becomes a ${roleOf(node)}`;
+  if (roleOf(node) !== (node.role ?? "worker")) return `becoming a ${roleOf(node)}`;
   if (!node.manager_status) return "worker";
-  return leader ? "manager, leads" : reachability === "unreachable" ? "manager, not reached" : "manager";
+  return leader ? "manager (leader)" : reachability === "unreachable" ? "manager (unreachable)" : "manager";
+}
+
+export function activate(node) {
+  return act("POST", `/api/nodes/${node.id}/availability`, { availability: "active" }, `Activated ${nameOf(node)}.`);
 }
 
 async function drain(node) {
   const count = tasksOn(node).length;
   const yes = await confirm(`Drain ${nameOf(node)}?`, {
-    text: `${plural(count, "task")} on it ${count === 1 ? "goes" : "go"} to other nodes. Services with a volume here move together with their data, or wait.`,
+    text: `${plural(count, "task")} will be rescheduled on other nodes. A service with a volume on this node moves with its data, or waits if no other node can take it.`,
     yes: "Drain",
   });
-  if (yes) await act("POST", `/api/nodes/${node.id}/availability`, { availability: "drain" }, `${nameOf(node)} is being drained.`);
+  if (yes) await act("POST", `/api/nodes/${node.id}/availability`, { availability: "drain" }, `Draining ${nameOf(node)}.`);
 }
 
 async function turn(node) {
   const to = roleOf(node) === "manager" ? "worker" : "manager";
   const left = cluster.all("node").filter((each) => roleOf(each) === "manager").length + (to === "manager" ? 1 : -1);
-  const yes = await confirm(`Make ${nameOf(node)} a ${to}?`, {
-    text: `There are then ${plural(left, "manager")}, of which ${Math.floor((left - 1) / 2)} may fail at a time.${left % 2 ? "" : " An odd number is better."}`,
-    yes: to === "manager" ? "Make it a manager" : "Make it a worker",
+  const yes = await confirm(`${to === "manager" ? "Promote" : "Demote"} ${nameOf(node)} to a ${to}?`, {
+    text: `The cluster will have ${plural(left, "manager")} and tolerate ${plural(Math.max(0, Math.floor((left - 1) / 2)), "manager failure")}.${left % 2 ? "" : " An odd number of managers is recommended."}`,
+    yes: to === "manager" ? "Promote" : "Demote",
     danger: left < 1,
   });
-  if (yes) await act("POST", `/api/nodes/${node.id}/role`, { role: to }, `${nameOf(node)} becomes a ${to}.`);
+  if (yes) await act("POST", `/api/nodes/${node.id}/role`, { role: to }, `${nameOf(node)} is becoming a ${to}.`);
 }
 
-async function removeNode(node) {
+export async function removeNode(node) {
   const found = await act("GET", `/api/nodes/${node.id}/removal`);
   if (!found) return;
   const rescheduled = found.warnings.length ? "Tasks without a volume on it start on other nodes." : "Its tasks start on other nodes.";
-  const text = `For a machine that will not come back: the cluster forgets it. ${rescheduled}`;
+  const text = `Do this only if the machine is gone permanently. ${rescheduled}`;
   const yes = await confirm(`Remove ${nameOf(node)}?`, { text, warnings: found.warnings, yes: "Remove", danger: true });
-  if (yes && (await act("DELETE", `/api/nodes/${node.id}?force=1`, undefined, `${nameOf(node)} is removed.`))) go("/nodes");
+  if (yes && (await act("DELETE", `/api/nodes/${node.id}?force=1`, undefined, `Removed ${nameOf(node)}.`))) go("/nodes");
 }
 
 async function editLabels(node) {
   const text = Object.entries(node.spec.labels ?? {}).map(([name, value]) => `${name}=${value}`).join("\n");
-  const given = await form(`Labels of ${nameOf(node)}`, [{ name: "labels", label: "One a line: name=value", type: "lines", value: text }], { text: "Services choose nodes by them: node.labels.NAME == VALUE." });
+  const given = await form(`Labels of ${nameOf(node)}`, [{ name: "labels", label: "One name=value per line", type: "lines", value: text }], { text: "Placement constraints can refer to labels: node.labels.NAME == VALUE." });
   if (!given) return;
   const labels = Object.fromEntries(given.labels.split("\n").map((line) => line.trim()).filter(Boolean).map((line) => [line.split("=")[0].trim(), line.includes("=") ? line.slice(line.indexOf("=") + 1).trim() : ""]));
-  await act("POST", `/api/nodes/${node.id}/labels`, { labels }, "The labels are changed.");
+  await act("POST", `/api/nodes/${node.id}/labels`, { labels }, "Saved the labels.");
 }
 
-async function join() {
+export async function join() {
   let commands = await act("GET", "/api/join");
   if (!commands) return;
   await dialog(
-    "Add a machine",
+    "Add a node",
     (close, draw) => [
-      h("p", {}, "Install pyswarm on it, and type there as root:"),
+      h("p", {}, "Install pyswarm on the machine, then run one of these commands there as root:"),
       h("h3", { class: "above" }, "As a worker"),
       copied(commands.worker, "Copy the command for a worker"),
       h("h3", { class: "above" }, "As a manager"),
       copied(commands.manager, "Copy the command for a manager"),
-      h("p", { class: "muted small above" }, "Whoever has such a command can join. After a while, or when one got about, make new ones: machines that have joined stay."),
+      h("p", { class: "muted small above" }, "Anyone with these tokens can join the cluster. If a token has leaked, rotate the tokens. Existing nodes are not affected."),
       h(
         "div",
         { class: "row end" },
         h("button", {
           class: "button quiet",
           onclick: async () => {
-            commands = (await act("POST", "/api/join/rotate", {}, "The commands before are worth nothing any more.")) ?? commands;
+            commands = (await act("POST", "/api/join/rotate", {}, "The previous tokens are no longer valid.")) ?? commands;
             draw();
           },
-        }, "Make new ones"),
+        }, "Rotate tokens"),
         h("button", { class: "button primary", autofocus: true, onclick: () => close() }, "Done"),
       ),
     ],

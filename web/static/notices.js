@@ -46,6 +46,11 @@ export function fail(text) {
   show("bad", text);
 }
 
+/** Removes the error notices. They belong to the view that the user is leaving. */
+export function dismissErrors() {
+  for (const notice of shown.filter((each) => each.kind === "bad")) dismiss(notice);
+}
+
 /** A dialog with whatever is in it. `close(value)` ends it; the promise has the value, undefined after Escape. */
 export function dialog(title, content, { wide = false } = {}) {
   return new Promise((resolve) => {
@@ -87,25 +92,38 @@ export async function confirm(question, { text = "", warnings = [], yes = "Yes",
   );
 }
 
-/** Fields to fill in: `fields` are `{name, label, value, type, hint, options, required}`. The values by name, or undefined. */
-export async function form(title, fields, { text = "", yes = "Save", danger = false } = {}) {
-  return dialog(title, (close) =>
+/** Shows a form. `fields` are `{name, label, value, type, hint, options, required}`. Returns the values by name, or undefined.
+ * If `submit(values)` throws, the form stays open and shows the error. */
+export async function form(title, fields, { text = "", yes = "Save", danger = false, submit } = {}) {
+  let busy = false;
+  let error = "";
+  return dialog(title, (close, draw) =>
     h(
       "form",
       {
         method: "dialog",
-        onsubmit: (event) => {
+        onsubmit: async (event) => {
           event.preventDefault();
-          close(Object.fromEntries(fields.map((f) => [f.name, event.target.elements[f.name].value])));
+          const values = Object.fromEntries(fields.map((f) => [f.name, event.target.elements[f.name].value]));
+          [busy, error] = [true, ""];
+          draw();
+          try {
+            await submit?.(values);
+            close(values);
+          } catch (failure) {
+            [busy, error] = [false, failure.message];
+            draw();
+          }
         },
       },
       text && h("p", {}, text),
       fields.map((f) => h("label", { class: "field" }, h("span", {}, f.label), control(f), f.hint && h("small", { class: "muted" }, f.hint))),
+      h("p", { class: "bad-text", role: "alert" }, error),
       h(
         "div",
         { class: "row end" },
         h("button", { class: "button quiet", type: "button", onclick: () => close() }, "Cancel"),
-        h("button", { class: danger ? "button danger" : "button primary", type: "submit" }, yes),
+        h("button", { class: danger ? "button danger" : "button primary", type: "submit", disabled: busy }, yes),
       ),
     ),
   );

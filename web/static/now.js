@@ -2,9 +2,9 @@
 
 import { cluster, nameOf } from "./cluster.js";
 import { cached, h } from "./dom.js";
-import { follow, use } from "./figures.js";
+import { follow, useOfNode } from "./usage.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfNode, linkTo, meter, plural, size, sentence, stackOf, stacks, stateOf, stateOfNode, updateOf, wanted } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, sentence, stackOf, stacks, stateOf, stateOfNode, updateOf, wanted, withRemedies } from "./parts.js";
 import { go } from "./router.js";
 import { View } from "./view.js";
 
@@ -25,7 +25,7 @@ function inSight(width, tiles) {
 customElements.define(
   "view-now",
   class extends View {
-    watches = ["node", "service", "task", "said", "connection", "figures"];
+    watches = ["node", "service", "task", "said", "connection", "usage"];
     #marked = "";
     #drawn = 0; // nodes whose tasks are there: those in sight first, the others when there is time
 
@@ -60,7 +60,7 @@ customElements.define(
     }
 
     render() {
-      if (!cluster.synced) return [h("h1", { class: "visually-hidden" }, "Now"), h("p", { class: "muted" }, "Asking the managers …")];
+      if (!cluster.synced) return [h("h1", { class: "visually-hidden" }, "Overview"), h("p", { class: "muted" }, "Loading …")];
       const stack = this.route.query.get("stack") ?? "";
       const nodes = cluster.all("node");
       const tasks = cluster.every("task").filter(alive);
@@ -68,15 +68,15 @@ customElements.define(
       const drawn = small ? this.#draws(nodes.length, tasks.length) : nodes.length;
       const nowhere = tasks.filter((task) => !task.node_id && this.#shown(task, stack));
       return [
-        h("h1", { class: "visually-hidden" }, "Now"),
+        h("h1", { class: "visually-hidden" }, "Overview"),
         this.#troubles(),
         h("div", { class: "row over" }, h("p", { class: "muted grow" }, this.#sum(nodes, tasks)), this.#choice(stack)),
         h(
           "div",
           { class: small ? "machines small" : "machines" },
           nowhere.length > 0 &&
-            h("section", { class: "card machine nowhere", key: "nowhere", "aria-label": "Tasks without a node" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Without a node")), this.#tiles(nowhere, small, "without a node")),
-          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, small, stack, cluster.version("figures"), i < drawn], () => this.#machine(node, small, stack, i < drawn))),
+            h("section", { class: "card machine nowhere", key: "nowhere", "aria-label": "Unassigned tasks" }, h("div", { class: "row head" }, h("h2", { class: "grow" }, "Not assigned to a node")), this.#tiles(nowhere, small, "not assigned to a node")),
+          nodes.map((node, i) => cached(node.id, [cluster.version(`tasks on ${node.id}`), node, small, stack, cluster.version("usage"), i < drawn], () => this.#machine(node, small, stack, i < drawn))),
         ),
       ];
     }
@@ -103,9 +103,9 @@ customElements.define(
       const wrong = found.filter((each) => !each.going);
       const going = found.filter((each) => each.going);
       return [
-        wrong.length === 0 && h("p", { class: "well", key: "well" }, icon("good"), cluster.all("service").length ? "All is well." : "All is well, and nothing is deployed yet."),
-        this.#list("wrong", "What is wrong", wrong),
-        this.#list("going", "What is on its way", going),
+        wrong.length === 0 && h("p", { class: "well", key: "well" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
+        this.#list("wrong", "Problems", wrong),
+        this.#list("going", "Warnings and changes in progress", going),
       ];
     }
 
@@ -119,17 +119,17 @@ customElements.define(
       );
     }
 
-    #trouble({ kind, id, summary, todo, going, log_of: log }) {
+    #trouble(trouble) {
+      const { kind, id, summary, todo, going } = trouble;
       const object = cluster.get(kind, id);
       const update = kind === "service" ? updateOf(object) : null;
-      const text = going && update ? `${update.word}: ${update.done} of ${update.total} are new.` : summary;
+      const text = going && update ? `${update.word}: ${update.done} of ${update.total} tasks replaced.` : summary;
       return h(
         "li",
         { key: `${kind}/${id}` },
         icon(going && kind === "service" ? "restart" : "warn"),
         h("a", { class: "name", href: linkTo[kind](object) }, nameOf(object)),
-        h("div", { class: "what" }, h("p", {}, sentence(text)), todo[0] && !(going && kind === "service") && h("p", { class: "todo" }, sentence(todo.slice(0, 2).join(" ")))),
-        log && h("a", { class: "button", href: `/logs?of=${log}` }, icon("logs"), "Log"),
+        h("div", { class: "what" }, withRemedies(h("p", {}, sentence(text)), going && kind === "service" ? { todo: [] } : { ...trouble, todo: todo.slice(0, 2) })),
       );
     }
 
@@ -171,10 +171,9 @@ customElements.define(
     }
 
     #use(node) {
-      const used = use("node", node.id);
-      const { nano_cpus: cpus = 0, memory = 0 } = node.description?.resources ?? {};
+      const used = useOfNode(node.id);
       if (!used || stateOfNode(node) === "down") return null;
-      return h("div", { class: "meters" }, meter("CPU", used.cpu, cpus / 1e9, `${used.cpu.toFixed(1)} of ${cpus / 1e9}`), meter("Memory", used.memory, memory, size(used.memory)));
+      return h("div", { class: "meters" }, nodeMeters(node, used));
     }
 
     #tiles(tasks, small, where) {

@@ -2,6 +2,7 @@
 
 import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
+import { fixButtons } from "./fixes.js";
 import { icon } from "./icons.js";
 import { say } from "./notices.js";
 
@@ -24,20 +25,25 @@ export function conditionOf(task) {
   const status = task.status ?? {};
   const why = status.err || task.waiting_for || "";
   const node = cluster.get("node", task.node_id);
-  if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", word: "out of sight", why: "its node is down" };
+  if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", word: "unreachable", why: "its node is down" };
   if (state === "running") {
     if (!wanted(task)) return { tone: "idle", word: "stopping", why };
     if (status.paused) return { tone: "idle", word: "paused", why };
     if (status.health === "unhealthy") return { tone: "bad", word: "unhealthy", why };
-    if (status.health === "starting") return { tone: "busy", word: "starting", why: "its health is not known yet" };
+    if (status.health === "starting") return { tone: "busy", word: "starting", why: "waiting for the first health check" };
     return { tone: "good", word: "running", why };
   }
   if (["failed", "rejected", "orphaned"].includes(state)) return { tone: "bad", word: state, why: why || (status.exit_code !== undefined ? `exit code ${status.exit_code}` : "") };
   if (state === "complete") return { tone: "idle", word: "completed", why };
   if (!alive(task)) return { tone: "idle", word: state === "shutdown" ? "stopped" : state, why };
-  if (["new", "pending"].includes(state) && status.err) return { tone: "bad", word: "waits for a place", why };
+  if (["new", "pending"].includes(state) && status.err) return { tone: "bad", word: "pending", why };
+  const delay = (task.not_before ?? 0) - cluster.now();
+  if (delay > 0 && wanted(task)) {
+    const failures = task.backoff > 1 ? `, after ${task.backoff} failures in a row` : "";
+    return { tone: task.backoff ? "bad" : "busy", word: "restarting", why: `${task.backoff ? "failed, restarting" : "restarting"} in ${span(delay)}${failures}` };
+  }
   const busy = status.message && status.message !== state ? status.message : "";
-  return { tone: "busy", word: state === "pending" || state === "new" ? "waits" : state, why: why || busy };
+  return { tone: "busy", word: state === "pending" || state === "new" ? "pending" : state, why: why || busy };
 }
 
 // ------------------------------------------------------------------------------------ nodes, services, stacks
@@ -49,7 +55,7 @@ export function conditionOfNode(node) {
   if (state !== "ready") return { tone: "bad", word: state };
   const availability = node.spec.availability ?? "active";
   if (availability !== "active") return { tone: "idle", word: availability === "drain" ? "drained" : "paused" };
-  if (node.description?.findings?.length) return { tone: "busy", word: "has findings" };
+  if (node.description?.findings?.length) return { tone: "busy", word: "warning" };
   return { tone: "good", word: "ready" };
 }
 
@@ -67,17 +73,18 @@ export function conditionOfService(service) {
   if (!progress) return { tone: "idle", word: "" };
   const { running = 0, desired = 0, verb = "running" } = progress;
   const count = `${running} of ${desired} ${verb}`;
+  if (trouble && service.spec.cron) return { tone: "bad", word: "failing" };
   if (progress.verdict === "failed") return { tone: "bad", word: count };
   if (service.update_status && ["updating", "rollback_started"].includes(service.update_status.state)) return { tone: "busy", word: count };
   if (trouble) return { tone: trouble.going ? "busy" : "bad", word: count };
-  return desired === 0 && running === 0 ? { tone: "idle", word: "nothing to run" } : { tone: "good", word: count };
+  return desired === 0 && running === 0 ? { tone: "idle", word: service.spec.cron ? "scheduled" : "no tasks" } : { tone: "good", word: count };
 }
 
 const UPDATES = {
-  updating: "Update",
+  updating: "Updating",
   paused: "Update paused",
-  rollback_started: "Going back",
-  rollback_paused: "Going back paused",
+  rollback_started: "Rolling back",
+  rollback_paused: "Rollback paused",
 };
 /** An update that goes on: `{word, message, done, total, tone}`; null without one. */
 export function updateOf(service) {
@@ -122,6 +129,31 @@ export function since(moment) {
   return h("time", { datetime: new Date(moment * 1000).toISOString(), title: new Date(moment * 1000).toLocaleString() }, span(cluster.now() - moment));
 }
 
+/** A clock that counts up from a moment, every second. */
+export function elapsed(moment) {
+  return h("elapsed-time", { class: "muted nowrap", own: true, since: String(moment) });
+}
+
+customElements.define(
+  "elapsed-time",
+  class extends HTMLElement {
+    #timer = 0;
+
+    connectedCallback() {
+      const draw = () => {
+        const seconds = Math.max(0, Math.floor(cluster.now() - Number(this.getAttribute("since"))));
+        this.textContent = seconds < 60 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+      };
+      draw();
+      this.#timer = setInterval(draw, 1000);
+    }
+
+    disconnectedCallback() {
+      clearInterval(this.#timer);
+    }
+  },
+);
+
 export function size(bytes) {
   let rest = bytes ?? 0;
   for (const unit of ["B", "KiB", "MiB", "GiB", "TiB"]) {
@@ -153,26 +185,50 @@ export function copied(text, label = "Copy") {
     "div",
     { class: "copied" },
     h("code", { tabindex: "0" }, text),
-    h("button", { class: "round", "aria-label": label, title: label, onclick: () => navigator.clipboard.writeText(text).then(() => say("Copied."), () => say("Mark the text, and copy it by hand.")) }, icon("copy")),
+    h("button", { class: "round", "aria-label": label, title: label, onclick: () => navigator.clipboard.writeText(text).then(() => say("Copied."), () => say("The browser did not allow copying. Select the text and copy it.")) }, icon("copy")),
   );
 }
 
-/** Sentences of the managers, in which commands stand out. */
+/** Shows the parts of a message that are between backticks as code. */
 export function sentence(text) {
-  return text.split(/(`pyswarm [^`]+`|pyswarm [a-z][^.;:,]*?(?=[.;:,]|$| tells| shows| brings| starts| takes))/).map((part, i) => (i % 2 ? h("code", {}, part.replaceAll("`", "")) : part));
+  return text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? h("code", {}, part) : part));
 }
 
-/** What is wrong with a service or a node, why, and what to do. */
+/** The last log lines of a task that has stopped. */
+export function lastLines(task) {
+  import("./lastlines.js").catch(() => {}); // without it, the link to the logs still works
+  return h("last-lines", { own: true, key: "last lines", task });
+}
+
+/** A problem: its `description`, the failed task's last log lines and advice, then the buttons that fix it. */
+export function withRemedies(description, { todo, fixes, log_of: task }) {
+  return [
+    h("div", { class: "grow", key: "text" }, description, task && lastLines(task), todo.map((text) => h("p", { class: "todo" }, sentence(text)))),
+    h("div", { class: "row fixes", key: "fixes" }, fixButtons(fixes), task && h("a", { class: "button", key: "logs", href: `/logs?of=${task}` }, icon("logs"), "Full log")),
+  ];
+}
+
+/** The problem of a service or node with its remedies, or else a notice about it. */
 export function troubleOf(kind, id) {
-  const { trouble } = cluster.said(kind, id);
-  if (!trouble) return null;
+  const { trouble, notice } = cluster.said(kind, id);
+  if (!trouble) return notice ? h("div", { class: "trouble going", key: "notice" }, icon("back"), h("p", { class: "grow break" }, h("strong", {}, "The last update failed and was undone: "), notice)) : null;
   return h(
     "div",
     { class: `trouble${trouble.going ? " going" : ""}`, key: "trouble" },
     icon(trouble.going ? "restart" : "warn"),
-    h("div", { class: "grow" }, h("p", {}, h("strong", {}, trouble.said[0])), trouble.said.slice(1).map((text) => h("p", {}, sentence(text))), trouble.todo.map((text) => h("p", { class: "todo" }, sentence(text)))),
-    trouble.log_of && h("a", { class: "button", href: `/logs?of=${trouble.log_of}` }, icon("logs"), "Its last words"),
+    withRemedies([h("p", {}, h("strong", {}, trouble.said[0])), trouble.said.slice(1).map((text) => h("p", { class: "break" }, sentence(text)))], trouble),
   );
+}
+
+/** Meters for a node's CPU, memory and disk, from `useOfNode`. With `labelled` false they are for table cells. */
+export function nodeMeters(node, used, labelled = true) {
+  const { nano_cpus: cpus = 0, memory = 0 } = node.description?.resources ?? {};
+  const label = (text) => (labelled ? text : "");
+  return [
+    meter(label("CPU"), used.cpu, cpus / 1e9, `${used.cpu.toFixed(1)} of ${cpus / 1e9}`),
+    meter(label("Memory"), used.memory, memory, size(used.memory)),
+    used.containers ? h("p", { class: "muted small" }, "Containers only") : meter(label("Disk"), used.disk, used.disk_size, size(used.disk)),
+  ];
 }
 
 export const linkTo = {
@@ -186,7 +242,7 @@ export const linkTo = {
 
 export function nodeLink(id) {
   const node = cluster.get("node", id);
-  return node ? h("a", { href: linkTo.node(node) }, nameOf(node)) : h("span", { class: "muted" }, id ? hostOf(id) : "no node yet");
+  return node ? h("a", { href: linkTo.node(node) }, nameOf(node)) : h("span", { class: "muted" }, id ? hostOf(id) : "not assigned");
 }
 
 /** Rows of names and what they stand for; what is empty is left out. */

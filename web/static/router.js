@@ -1,6 +1,8 @@
 // Addresses: each view has one, and whatever it shows is in it, so that a link leads a colleague to the same sight.
 
-import { fail } from "./notices.js";
+import { h, render } from "./dom.js";
+import { dismissErrors, fail } from "./notices.js";
+import { may, session } from "./session.js";
 import { views } from "./views.js";
 
 let current = null; // {view, element}
@@ -8,7 +10,7 @@ let current = null; // {view, element}
 function found(address) {
   const path = address.pathname.replace(/\/+$/, "") || "/";
   const view = views
-    .filter((each) => path === each.path || (each.path !== "/" && path.startsWith(`${each.path}/`)))
+    .filter((each) => path === each.path || path === each.alias || (each.path !== "/" && path.startsWith(`${each.path}/`)))
     .sort((a, b) => b.path.length - a.path.length)[0];
   if (!view) return null;
   const rest = view.path === "/" ? "" : path.slice(view.path.length + 1);
@@ -27,14 +29,11 @@ export function go(address, { replace = false } = {}) {
 export async function show() {
   const main = document.getElementById("main");
   const next = found(new URL(location.href));
-  if (!next) {
-    current = null;
-    const heading = document.createElement("h1");
-    heading.textContent = "There is nothing at this address.";
-    main.replaceChildren(heading);
-    return;
-  }
+  if (!next) return refuse("Page not found", "There is nothing at this address.");
+  if (current?.view !== next.view) dismissErrors();
   dispatchEvent(new CustomEvent("route", { detail: next }));
+  const { needs = "viewer", title: name } = next.view;
+  if (!may(needs)) return refuse(name, `You need the ${needs} role for this page. Your role is ${session.person?.role}.`);
   if (current?.view === next.view && current.element.isConnected) {
     current.element.routeChanged?.(next.route);
     return;
@@ -43,7 +42,7 @@ export async function show() {
     if (next.view.css) style(next.view.module.replace(/^\.\/(.*)\.js$/, "/static/$1.css"));
     await load(next.view.module);
   } catch (error) {
-    fail(`This part of the page could not be loaded: ${error.message}`);
+    fail(`This view could not be loaded: ${error.message}`);
     return;
   }
   const now = found(new URL(location.href));
@@ -54,6 +53,15 @@ export async function show() {
   main.replaceChildren(element);
   scrollTo(0, 0);
   title(next.view.title);
+}
+
+/** Shows a heading and an explanation instead of a view. */
+function refuse(heading, text) {
+  const main = document.getElementById("main");
+  current = null;
+  main.replaceChildren();
+  render(main, [h("h1", {}, heading), h("p", { class: "above" }, text)]);
+  title(heading);
 }
 
 /** Browsers break off requests whenever an interface of their machine changes, as those of a node do all the time; and

@@ -1,6 +1,6 @@
 // Secrets and configs: who has them. What a secret holds is told to nobody, not even to this page.
 
-import { act } from "./api.js";
+import { act, posting } from "./api.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
@@ -41,7 +41,7 @@ customElements.define(
           : h(
               "table",
               { class: "list folds" },
-              h("thead", {}, h("tr", {}, ["Name", "Stack", "Used by", "Made"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
+              h("thead", {}, h("tr", {}, ["Name", "Stack", "Used by", "Created"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
               h("tbody", {}, all.map((object) => this.#row(kind, object))),
             ),
       );
@@ -55,7 +55,7 @@ customElements.define(
         h("td", { class: "break" }, kind === "config" ? h("button", { class: "link strong", onclick: () => show(object) }, object.spec.name) : h("strong", {}, object.spec.name)),
         h("td", { "data-label": "Stack" }, stack && h("a", { href: linkTo.stack(stack) }, stack)),
         h("td", { "data-label": "Used by" }, h("div", {}, users(kind, object).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
-        h("td", { "data-label": "Made", class: "muted nowrap" }, object.meta?.created_at && h("span", {}, since(object.meta.created_at), " ago")),
+        h("td", { "data-label": "Created", class: "muted nowrap" }, object.meta?.created_at && h("span", {}, since(object.meta.created_at), " ago")),
         h("td", { class: "end" }, may("operator") && h("span", { class: "tools" }, h("button", { class: "round", title: "Remove", "aria-label": `Remove ${object.spec.name}`, onclick: () => remove(kind, object) }, icon("remove")))),
       );
     }
@@ -67,19 +67,18 @@ async function show(config) {
   if (found) await dialog(config.spec.name, () => h("pre", { tabindex: "0" }, found.spec.data ?? ""), { wide: true });
 }
 
-async function create(kind) {
-  const given = await form(
+function create(kind) {
+  return form(
     kind === "secret" ? "New secret" : "New config",
     [
       { name: "name", label: "Name", required: true },
       { name: "data", label: "Content", type: "lines" },
     ],
-    { text: kind === "secret" ? "Once it is saved, only the tasks that have it can read it." : "", yes: "Create" },
+    { text: kind === "secret" ? "After you save it, only tasks that use the secret can read its content." : "", yes: "Create", submit: posting(KINDS[kind].path, ({ name }) => `Created ${name}.`) },
   );
-  if (given) await act("POST", KINDS[kind].path, given, `${given.name} is there.`);
 }
 
 async function remove(kind, object) {
   const yes = await confirm(`Remove ${object.spec.name}?`, { yes: "Remove", danger: true });
-  if (yes) await act("DELETE", `${KINDS[kind].path}/${object.id}`, undefined, `${object.spec.name} is removed.`);
+  if (yes) await act("DELETE", `${KINDS[kind].path}/${object.id}`, undefined, `Removed ${object.spec.name}.`);
 }

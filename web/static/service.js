@@ -4,9 +4,9 @@ import { remove, restart, rollBack, scale, start, stop, updateImage } from "./ac
 import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, use } from "./figures.js";
+import { follow, use } from "./usage.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, conditionOfService, cores, empty, facts, imageOf, linkTo, nodeLink, shortName, since, size, span, stackOf, stateOf, troubleOf, updateOf, wanted } from "./parts.js";
+import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, imageOf, linkTo, nodeLink, plural, shortName, since, size, span, stackOf, stateOf, troubleOf, updateOf, wanted } from "./parts.js";
 import { portLinks } from "./ports.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
@@ -15,8 +15,9 @@ import { View } from "./view.js";
 customElements.define(
   "view-service",
   class extends View {
-    watches = ["service", "task", "node", "network", "said", "figures"];
+    watches = ["service", "task", "node", "network", "said", "usage"];
     ticks = true;
+    #revealed = ""; // the id of the service whose environment values are shown
     #following = "";
     #stop = null;
 
@@ -35,7 +36,7 @@ customElements.define(
       const name = this.route.parts[0] ?? "";
       const service = cluster.named("service", name);
       title(name || "Service");
-      if (!service) return [h("h1", {}, name), cluster.synced && empty(`There is no service called ${name} (any more).`, h("p", {}, h("a", { href: "/stacks" }, "All services")))];
+      if (!service) return [h("h1", {}, name), cluster.synced && empty(`There is no service named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All services")))];
       this.#follow(service.id);
       const stack = stackOf(service);
       return [
@@ -45,7 +46,7 @@ customElements.define(
           h("div", { class: "grow" }, stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack)), h("div", { class: "row" }, h("h1", {}, shortName(service)), badge(conditionOfService(service)))),
           this.#actions(service),
         ),
-        h("div", { class: "stack" }, !(updateOf(service)?.tone === "busy") && troubleOf("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#uses(service), this.#facts(service)), this.#inside(service)),
+        h("div", { class: "stack" }, !(updateOf(service) && cluster.said("service", service.id).trouble?.going) && troubleOf("service", service.id), this.#update(service), this.#tasks(service), h("div", { class: "pair" }, this.#uses(service), this.#facts(service)), this.#inside(service)),
       ];
     }
 
@@ -81,7 +82,7 @@ customElements.define(
       return h(
         "section",
         { class: "card", key: "update", "aria-label": update.word },
-        h("div", { class: "row" }, h("h2", { class: "grow" }, update.word), h("span", { class: "muted" }, `${update.done} of ${update.total} are new`)),
+        h("div", { class: "row" }, h("h2", { class: "grow" }, update.word), h("span", { class: "muted" }, `${update.done} of ${update.total} tasks replaced`), update.tone === "busy" && service.update_status.started_at && elapsed(service.update_status.started_at)),
         h("div", { class: "steps", "aria-hidden": "true" }, ["done", "going", "left"].flatMap((kind) => steps.filter((step) => step === kind).map((step) => h("span", { class: step })))),
         update.message && h("p", { class: "muted" }, update.message),
       );
@@ -97,13 +98,13 @@ customElements.define(
       return h(
         "section",
         { class: "card", key: "tasks", "aria-label": "Tasks" },
-        h("div", { class: "row" }, h("h2", { class: "grow" }, "Tasks"), h("a", { class: "small", href: history ? here : `${here}?history` }, history ? "Hide what has ended" : "Also what has ended")),
+        h("div", { class: "row" }, h("h2", { class: "grow" }, "Tasks"), h("a", { class: "small", href: history ? here : `${here}?history` }, history ? "Hide stopped tasks" : "Show stopped tasks")),
         shown.length === 0
-          ? h("p", { class: "muted" }, "None runs, and none is to run.")
+          ? h("p", { class: "muted" }, "No tasks are running or requested.")
           : h(
               "table",
               { class: "list folds tasks" },
-              h("thead", {}, h("tr", {}, ["Task", "State", "Node", "For", "Uses"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Look into it")))),
+              h("thead", {}, h("tr", {}, ["Task", "State", "Node", "Age", "Usage"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
               h("tbody", {}, shown.map((task) => this.#task(task))),
             ),
       );
@@ -116,17 +117,17 @@ customElements.define(
         "tr",
         { key: task.id },
         h("td", {}, h("a", { class: "strong", href: linkTo.task(task) }, task.slot ? `${task.service_name}.${task.slot}` : nameOf(task))),
-        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.why && h("p", { class: "small muted break" }, condition.why))),
+        h("td", { "data-label": "State" }, h("div", {}, badge(condition), condition.why && h("p", { class: "small muted break" }, condition.why, stateOf(task) === "preparing" && [" (", elapsed(task.status.timestamp), ")"]))),
         h("td", { "data-label": "Node" }, nodeLink(task.node_id)),
-        h("td", { "data-label": "For", class: "muted nowrap" }, since(task.status?.timestamp)),
-        h("td", { "data-label": "Uses", class: "muted nowrap" }, used && `${used.cpu.toFixed(2)} CPU, ${size(used.memory)}`),
+        h("td", { "data-label": "Age", class: "muted nowrap" }, since(task.status?.timestamp)),
+        h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(2)} CPU, ${size(used.memory)}`),
         h(
           "td",
           { class: "end" },
           h(
             "span",
             { class: "tools" },
-            h("a", { class: "round", href: `/logs?of=${task.id}`, "aria-label": `Log of ${nameOf(task)}`, title: "Log" }, icon("logs")),
+            h("a", { class: "round", href: `/logs?of=${task.id}`, "aria-label": `Logs of ${nameOf(task)}`, title: "Logs" }, icon("logs")),
             stateOf(task) === "running" && may("operator") && h("a", { class: "round", href: `/shell/${task.id}`, "aria-label": `Shell in ${nameOf(task)}`, title: "Shell" }, icon("shell")),
           ),
         ),
@@ -139,17 +140,17 @@ customElements.define(
       const { limits = {}, reservations = {} } = service.spec.task?.resources ?? {};
       return h(
         "section",
-        { class: "card", key: "uses", "aria-label": "What it uses" },
-        h("h2", {}, "What it uses"),
+        { class: "card", key: "uses", "aria-label": "Resource usage" },
+        h("h2", {}, "Resource usage"),
         used
           ? [
-              chart("CPU", used.cpuHour, used.cpu, ((limits.nano_cpus ?? 0) / 1e9) * count, (value) => `${+value.toFixed(2)}`),
-              chart("Memory", used.memoryHour, used.memory, (limits.memory ?? 0) * count, size),
+              chart("CPU cores", used.hour.cpu, used.cpu, ((limits.nano_cpus ?? 0) / 1e9) * count, (value) => `${+value.toFixed(2)}`),
+              chart("Memory", used.hour.memory, used.memory, (limits.memory ?? 0) * count, size),
             ]
-          : h("p", { class: "muted" }, count ? "Its nodes tell in a few seconds." : "Nothing: none of its tasks runs."),
+          : h("p", { class: "muted" }, count ? "Waiting for the first report …" : "No tasks are running."),
         facts([
-          ["Limits of each", [limits.nano_cpus && cores(limits.nano_cpus), limits.memory && size(limits.memory), limits.pids && `${limits.pids} processes`].filter(Boolean).join(", ")],
-          ["Kept for each", [reservations.nano_cpus && cores(reservations.nano_cpus), reservations.memory && size(reservations.memory)].filter(Boolean).join(", ")],
+          ["Limits per task", [limits.nano_cpus && cores(limits.nano_cpus), limits.memory && size(limits.memory), limits.pids && `${limits.pids} processes`].filter(Boolean).join(", ")],
+          ["Reserved per task", [reservations.nano_cpus && cores(reservations.nano_cpus), reservations.memory && size(reservations.memory)].filter(Boolean).join(", ")],
         ]),
       );
     }
@@ -162,23 +163,37 @@ customElements.define(
       const cron = service.spec.cron;
       return h(
         "section",
-        { class: "card", key: "facts", "aria-label": "What it is" },
-        h("h2", {}, "What it is"),
+        { class: "card", key: "facts", "aria-label": "Details" },
+        h("h2", {}, "Details"),
         facts([
           ["Image", [h("span", {}, written), digest && h("p", { class: "small muted mono break" }, digest)]],
-          ["Reached at", portLinks(service)],
-          ["Runs", { replicated: "", global: "on each node that fits", "replicated-job": `${mode.total_completions ?? 1} times, then it is done`, "global-job": "once on each node" }[mode.kind ?? "replicated"]],
-          ["By the clock", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],
-          ["Scales itself", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],
-          ["Waits for", (service.spec.depends_on ?? []).map((dep) => h("p", { key: dep.service }, h("a", { href: `/services/${encodeURIComponent(dep.service)}` }, dep.service), h("span", { class: "muted" }, ` (${(dep.condition ?? "service_started").replace("service_", "").replaceAll("_", " ")})`)))],
-          ["Only where", (places.constraints ?? []).map((each) => h("p", { key: each }, h("code", {}, each)))],
+          ["Ports", portLinks(service)],
+          ["Mode", { replicated: "", global: "Global: one task on every eligible node", "replicated-job": `Job with ${plural(mode.total_completions ?? 1, "completion")}`, "global-job": "Global job: once on every eligible node" }[mode.kind ?? "replicated"]],
+          ["Schedule", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],
+          ["Autoscaling", service.spec.autoscale && `between ${service.spec.autoscale.min ?? 1} and ${service.spec.autoscale.max ?? 10}`],
+          ["Depends on", (service.spec.depends_on ?? []).map((dep) => h("p", { key: dep.service }, h("a", { href: `/services/${encodeURIComponent(dep.service)}` }, dep.service), h("span", { class: "muted" }, ` (${(dep.condition ?? "service_started").replace("service_", "").replaceAll("_", " ")})`)))],
+          ["Constraints", (places.constraints ?? []).map((each) => h("p", { key: each }, h("code", {}, each)))],
           ["Command", [...(container.command ?? []), ...(container.args ?? [])].join(" ")],
           ["User", container.user],
           ["Created", since(service.meta?.created_at) && [since(service.meta?.created_at), " ago"]],
-          ["Changed", service.meta?.updated_at && service.meta.updated_at !== service.meta.created_at ? [since(service.meta.updated_at), " ago"] : ""],
-          ["Events", h("a", { href: `/events?of=${encodeURIComponent(service.spec.name)}` }, "What happened to it")],
+          ["Updated", service.meta?.updated_at && service.meta.updated_at !== service.meta.created_at ? [since(service.meta.updated_at), " ago"] : ""],
+          ["Events", h("a", { href: `/events?of=${encodeURIComponent(service.spec.name)}` }, "Show events")],
         ]),
       );
+    }
+
+    /** Values are masked until the user asks for them, because they often contain passwords. */
+    #environment(service, variables) {
+      if (variables.length === 0) return [];
+      const revealed = this.#revealed === service.id;
+      const toggle = () => {
+        this.#revealed = revealed ? "" : service.id;
+        this.update();
+      };
+      return [
+        variables.map((each) => h("p", { class: "mono break" }, revealed ? each : each.replace(/=.+/s, "=••••••••"))),
+        h("button", { class: "link", key: "toggle", onclick: toggle }, revealed ? "Hide values" : "Show values"),
+      ];
     }
 
     #inside(service) {
@@ -193,12 +208,12 @@ customElements.define(
         ["Mounts", (container.mounts ?? []).map((mount) => h("p", { key: mount.target }, h("code", {}, mount.target), " ", h("span", { class: "muted" }, mount.type ?? "volume"), " ", (mount.type ?? "volume") === "volume" && mount.source ? h("a", { href: `/volumes/${encodeURIComponent(mount.source)}` }, mount.source) : mount.source, mount.read_only && h("span", { class: "muted" }, " read-only")))],
         ["Secrets", (container.secrets ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name)))],
         ["Configs", (container.configs ?? []).map((each) => h("p", { key: each.source_name }, h("a", { href: `/secrets?name=${encodeURIComponent(each.source_name)}` }, each.source_name), h("span", { class: "muted" }, ` at ${each.target}`)))],
-        ["Environment", (container.env ?? []).map((each) => h("p", { key: each, class: "mono break" }, each))],
+        ["Environment", this.#environment(service, container.env ?? [])],
         ["Health check", health?.test && [h("code", {}, health.test.slice(1).join(" ") || health.test[0]), health.interval && h("span", { class: "muted" }, ` every ${span(health.interval)}`)]],
         ["Labels", labels.map(([name, value]) => h("p", { key: name, class: "mono break" }, `${name}=${value}`))],
       ];
       if (!rows.some(([, value]) => value?.length)) return null;
-      return h("section", { class: "card", key: "inside", "aria-label": "What it has inside" }, h("h2", {}, "What it has inside"), facts(rows));
+      return h("section", { class: "card", key: "inside", "aria-label": "Configuration" }, h("h2", {}, "Configuration"), facts(rows));
     }
   },
 );

@@ -12,10 +12,12 @@ customElements.define(
     #count = 0; // shells that were opened here: each has a frame of its own
     #said = "";
     #over = false;
+    #connected = false;
     #missing = false;
     #heard = ({ data, source, origin }) => {
       if (origin !== location.origin || source !== this.querySelector("iframe")?.contentWindow) return;
       if (data.leave) this.querySelector("select").focus();
+      if (data.open) this.#connected = true;
       if (data.missing) this.#missing = true;
       if (data.ended || data.closed) {
         this.#said ||= data.ended || data.closed;
@@ -40,7 +42,7 @@ customElements.define(
     #anew() {
       this.#count++;
       this.#said = "";
-      this.#over = false;
+      this.#over = this.#connected = false;
       this.update();
     }
 
@@ -56,6 +58,8 @@ customElements.define(
       const open = this.route.parts[0] ?? "";
       const command = this.route.query.get("command") ?? "";
       const tasks = this.#tasks(open);
+      const connecting = Boolean(open) && !this.#connected && !this.#over;
+      this.classList.toggle("connecting", connecting); // turns the keyboard shortcuts off
       const frame = `/terminal?${new URLSearchParams({ task: open, command })}`;
       return [
         h(
@@ -65,22 +69,22 @@ customElements.define(
           h(
             "label",
             { class: "which" },
-            h("span", { class: "visually-hidden" }, "In which container"),
+            h("span", { class: "visually-hidden" }, "Container"),
             h(
               "select",
               { name: "task", value: open, onchange: (event) => go(`/shell/${event.target.value}`) },
-              h("option", { value: "", key: "" }, tasks.length ? "Choose a container …" : "No container runs"),
+              h("option", { value: "", key: "" }, tasks.length ? "Choose a container …" : "No running containers"),
               tasks.map((task) => h("option", { value: task.id, key: task.id }, `${nameOf(task)} on ${hostOf(task.node_id)}`)),
             ),
           ),
           h("label", { class: "grow" }, h("span", { class: "visually-hidden" }, "Command"), h("input", { name: "command", value: command, class: "mono", placeholder: "bash or sh", spellcheck: "false", autocomplete: "off" })),
-          h("button", { class: "button", disabled: !open }, this.#over ? "Open again" : "Run"),
+          h("button", { class: "button", disabled: !open }, this.#over ? "Reconnect" : "Run"),
         ),
-        this.#missing && h("p", { class: "notice" }, "This is a plain terminal, for lines alone: its library xterm.js is missing. Install it where this page is served from: pip install trame-xterm"),
+        this.#missing && h("p", { class: "notice" }, "xterm.js is missing, so this terminal is line-based. Install it on the machine that serves the web UI: pip install trame-xterm"),
         open
-          ? h("iframe", { key: `${frame} ${this.#count}`, src: frame, title: "Terminal. Shift and Escape leave it." })
-          : h("p", { class: "none muted" }, "A shell opens in any container that runs, on whichever node."),
-        h("p", { class: "small muted", role: "status" }, this.#said || (open && "Shift+Esc leaves the terminal. What is marked is copied with Ctrl+C.")),
+          ? h("iframe", { key: `${frame} ${this.#count}`, src: frame, title: "Terminal. Press Shift+Escape to leave it." })
+          : h("p", { class: "none muted" }, "Choose a running container on any node to open a shell in it."),
+        h("p", { class: "small muted", role: "status" }, this.#said || (connecting ? "Connecting …" : open && "Shift+Esc leaves the terminal. Ctrl+C copies the selected text.")),
       ];
     }
 

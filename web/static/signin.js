@@ -30,7 +30,7 @@ export function signIn(reason, entered) {
       { class: "outside card", onsubmit: submit },
       h("h1", {}, "Sign in"),
       h("p", { class: "bad-text", role: "alert" }, reason || ""),
-      h("label", { class: "field" }, h("span", {}, "Name"), h("input", { name: "name", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true })),
+      h("label", { class: "field" }, h("span", {}, "User name"), h("input", { name: "name", autocomplete: "username", autocapitalize: "none", spellcheck: "false", required: true })),
       h("label", { class: "field" }, h("span", {}, "Password"), h("input", { name: "password", type: "password", autocomplete: "current-password", required: true })),
       h("button", { class: "button primary", type: "submit" }, "Sign in"),
     ),

@@ -3,7 +3,7 @@
 import { remove, removeStack, restart, scale } from "./actions.js";
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
-import { follow, use } from "./figures.js";
+import { follow, use } from "./usage.js";
 import { graph } from "./graph.js";
 import { icon } from "./icons.js";
 import { badge, conditionOfService, empty, imageOf, linkTo, plural, shortName, size, stacks, troubleOf } from "./parts.js";
@@ -15,7 +15,7 @@ import { View } from "./view.js";
 customElements.define(
   "view-stacks",
   class extends View {
-    watches = ["service", "task", "node", "said", "figures"];
+    watches = ["service", "task", "node", "said", "usage"];
 
     opened() {
       this.closed = follow();
@@ -26,7 +26,7 @@ customElements.define(
       title(name ?? "Stacks");
       if (name === undefined) return this.#all();
       const stack = stacks().find((each) => each.name === name);
-      if (!stack) return [h("h1", {}, name), cluster.synced && empty(`There is no stack called ${name} (any more).`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
+      if (!stack) return [h("h1", {}, name), cluster.synced && empty(`There is no stack named ${name}.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))];
       return this.#one(stack);
     }
 
@@ -34,7 +34,7 @@ customElements.define(
       const found = stacks();
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, "Stacks"), may("operator") && h("a", { class: "button primary", href: "/deploy" }, icon("deploy"), "Deploy")),
-        cluster.synced && found.length === 0 && empty("Nothing is deployed yet.", h("p", {}, "Drop a Compose file on ", h("a", { href: "/deploy" }, "Deploy"), ", or type ", h("code", {}, "pyswarm stack deploy -c compose.yml NAME"), ".")),
+        cluster.synced && found.length === 0 && empty("Nothing is deployed yet.", h("p", {}, "Drop a Compose file on ", h("a", { href: "/deploy" }, "Deploy"), ", or run ", h("code", {}, "pyswarm stack deploy -c compose.yml NAME"), ".")),
         h("div", { class: "stack" }, found.map((stack) => this.#card(stack))),
       ];
     }
@@ -48,20 +48,20 @@ customElements.define(
           "div",
           { class: "row" },
           h("h2", { class: "grow" }, name ? h("a", { href: linkTo.stack(name) }, name) : "Without a stack"),
-          wrong > 0 ? badge({ tone: "bad", word: `${wrong} of ${services.length} not well` }) : h("span", { class: "muted" }, plural(services.length, "service")),
+          wrong > 0 ? badge({ tone: "bad", word: `${wrong} of ${services.length} unhealthy` }) : h("span", { class: "muted" }, plural(services.length, "service")),
         ),
         this.#table(services),
       );
     }
 
     #one({ name, services }) {
-      const wrong = services.filter((service) => cluster.said("service", service.id).trouble);
+      const wrong = services.filter((service) => cluster.said("service", service.id).trouble || cluster.said("service", service.id).notice);
       return [
         h(
           "div",
           { class: "row title" },
           h("h1", { class: "grow" }, name || "Without a stack"),
-          name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("now"), "Where it runs"),
+          name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("now"), "Show on nodes"),
           h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
           may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Deploy"),
           may("operator") && name && h("button", { class: "button", onclick: () => removeStack(name, services.length).then((done) => done && go("/stacks")) }, icon("remove"), "Remove"),
@@ -70,7 +70,7 @@ customElements.define(
           "div",
           { class: "stack" },
           wrong.map((service) => h("div", { key: service.id }, h("h2", { class: "over-trouble" }, h("a", { href: linkTo.service(service) }, shortName(service))), troubleOf("service", service.id))),
-          services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "What waits for what"), graph(services)),
+          services.some((each) => each.spec.depends_on?.length) && h("section", { class: "card", key: "graph" }, h("h2", {}, "Dependencies"), graph(services)),
           h("section", { class: "card", key: "services" }, h("h2", {}, "Services"), this.#table(services)),
         ),
       ];
@@ -80,7 +80,7 @@ customElements.define(
       return h(
         "table",
         { class: "list folds services" },
-        h("thead", {}, h("tr", {}, ["Service", "State", "Image", "Reached at", "Uses"].map((name) => h("th", { scope: "col" }, name)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
+        h("thead", {}, h("tr", {}, ["Service", "State", "Image", "Ports", "Usage"].map((name) => h("th", { scope: "col" }, name)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
         h("tbody", {}, services.map((service) => this.#row(service))),
       );
     }
@@ -93,8 +93,8 @@ customElements.define(
         h("td", {}, h("a", { class: "strong break", href: linkTo.service(service) }, shortName(service))),
         h("td", { "data-label": "State" }, badge(conditionOfService(service))),
         h("td", { "data-label": "Image", class: "break muted" }, imageOf(service).written),
-        h("td", { "data-label": "Reached at" }, portLinks(service)),
-        h("td", { "data-label": "Uses", class: "muted nowrap" }, used && `${used.cpu.toFixed(1)} CPU, ${size(used.memory)}`),
+        h("td", { "data-label": "Ports" }, portLinks(service)),
+        h("td", { "data-label": "Usage", class: "muted nowrap" }, used && `${used.cpu.toFixed(1)} CPU, ${size(used.memory)}`),
         h(
           "td",
           { class: "end" },

@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
-import { alive, badge, conditionOf, empty, facts, linkTo, nodeLink, since, stateOf, wantedOf } from "./parts.js";
+import { alive, badge, conditionOf, empty, facts, lastLines, linkTo, nodeLink, since, stateOf, wantedOf } from "./parts.js";
 import { title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -37,7 +37,7 @@ customElements.define(
       const task = cluster.get("task", id);
       if (!task) {
         title("Task");
-        return [h("h1", {}, "Task"), cluster.synced && empty("This task is not remembered any more.", h("p", {}, h("a", { href: "/" }, "What runs now")))];
+        return [h("h1", {}, "Task"), cluster.synced && empty("This task is no longer in the task history.", h("p", {}, h("a", { href: "/" }, "Overview")))];
       }
       this.#ask(task);
       const service = cluster.get("service", task.service_id);
@@ -48,7 +48,7 @@ customElements.define(
           "div",
           { class: "row title" },
           h("div", { class: "grow" }, service && h("p", { class: "small" }, h("a", { href: linkTo.service(service) }, service.spec.name)), h("div", { class: "row" }, h("h1", {}, nameOf(task)), badge(condition))),
-          h("a", { class: "button", href: `/logs?of=${task.id}` }, icon("logs"), "Log"),
+          h("a", { class: "button", href: `/logs?of=${task.id}` }, icon("logs"), "Logs"),
           stateOf(task) === "running" && may("operator") && h("a", { class: "button", href: `/shell/${task.id}` }, icon("shell"), "Shell"),
         ),
         h("div", { class: "stack" }, condition.why && this.#why(task, condition), this.#facts(this.#whole?.id === task.id ? this.#whole : task), this.#before(task)),
@@ -56,27 +56,27 @@ customElements.define(
     }
 
     #why(task, { tone, why }) {
-      return h("div", { class: `trouble${tone === "bad" ? "" : " going"}`, key: "why" }, icon("warn"), h("p", { class: "grow break" }, why));
+      return h("div", { class: `trouble${tone === "bad" ? "" : " going"}`, key: "why" }, icon("warn"), h("div", { class: "grow" }, h("p", { class: "break" }, why), stateOf(task) === "failed" && lastLines(task.id)));
     }
 
     #facts(task) {
       const status = task.status ?? {};
       return h(
         "section",
-        { class: "card", key: "facts", "aria-label": "What is known of it" },
+        { class: "card", key: "facts", "aria-label": "Details" },
         facts([
           ["Node", nodeLink(task.node_id)],
-          ["Doing", status.message && status.message !== stateOf(task) ? status.message : ""],
+          ["Message", status.message && status.message !== stateOf(task) ? status.message : ""],
           ["Health", status.health],
-          ["Made", when(task.meta?.created_at)],
+          ["Created", when(task.meta?.created_at)],
           ["Started", when(status.started_at)],
-          ["Running", when(status.running_since)],
-          ["Ended", when(status.finished_at)],
+          ["Running since", when(status.running_since)],
+          ["Finished", when(status.finished_at)],
           ["Exit code", status.exit_code === undefined ? "" : `${status.exit_code}${status.oom_killed ? " (out of memory)" : ""}`],
-          ["Wanted", { shutdown: "no more", remove: "no more", ready: "ready, and not started yet" }[wantedOf(task)] ?? ""],
+          ["Desired state", wantedOf(task)],
           ["Addresses", (task.networks ?? []).flatMap((each) => (each.addresses ?? []).map((address) => h("p", { key: address }, h("code", {}, address.split("/")[0]), " ", h("span", { class: "muted" }, nameOf(cluster.get("network", each.network_id))))))],
           ["Container", status.container_id && h("span", { class: "mono" }, status.container_id.slice(0, 24))],
-          ["Id", h("span", { class: "mono" }, task.id)],
+          ["ID", h("span", { class: "mono" }, task.id)],
         ]),
       );
     }
@@ -89,12 +89,12 @@ customElements.define(
       if (same.length === 0) return null;
       return h(
         "section",
-        { class: "card", key: "before", "aria-label": "Others of this slot" },
-        h("h2", {}, "Others of this slot"),
+        { class: "card", key: "before", "aria-label": "Other tasks in this slot" },
+        h("h2", {}, "Other tasks in this slot"),
         h(
           "table",
           { class: "list folds" },
-          h("thead", {}, h("tr", {}, ["Made", "State", "Node", "Why"].map((name) => h("th", { scope: "col" }, name)))),
+          h("thead", {}, h("tr", {}, ["Created", "State", "Node", "Reason"].map((name) => h("th", { scope: "col" }, name)))),
           h(
             "tbody",
             {},
@@ -105,7 +105,7 @@ customElements.define(
                 h("td", {}, h("a", { href: linkTo.task(each) }, since(each.meta?.created_at), " ago")),
                 h("td", { "data-label": "State" }, badge(conditionOf(each))),
                 h("td", { "data-label": "Node" }, nodeLink(each.node_id)),
-                h("td", { "data-label": "Why", class: "muted break" }, conditionOf(each).why || (alive(each) ? "" : each.status?.message)),
+                h("td", { "data-label": "Reason", class: "muted break" }, conditionOf(each).why || (alive(each) ? "" : each.status?.message)),
               ),
             ),
           ),

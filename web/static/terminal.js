@@ -54,8 +54,8 @@ function simple() {
   const output = document.createElement("pre");
   const input = document.createElement("input");
   const decoder = new TextDecoder();
-  input.setAttribute("aria-label", "A line for the shell");
-  input.placeholder = "A line for the shell";
+  input.setAttribute("aria-label", "Shell input");
+  input.placeholder = "Shell input";
   input.onkeydown = (event) => {
     if (event.key === "Enter") typed(`${input.value}\r`);
     else if (event.key === "c" && event.ctrlKey && input.selectionStart === input.selectionEnd) typed("\x03");
@@ -102,9 +102,9 @@ async function begin() {
     },
     message(data) {
       if (data instanceof ArrayBuffer) screen.write(new Uint8Array(data), () => stream.send({ drawn: data.byteLength }));
-      else tell({ ended: `The shell has ended${data.exit ? ` with exit code ${data.exit}` : ""}.` });
+      else tell({ ended: `The shell exited${data.exit ? ` with code ${data.exit}` : ""}.` });
     },
-    closed: (reason) => tell({ closed: reason || "The connection to the shell has ended." }),
+    closed: (reason) => tell({ closed: reason || "The connection to the shell was closed." }),
   });
 }
 

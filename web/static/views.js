@@ -1,8 +1,8 @@
-// What the page shows, in the order of its menu: a module is loaded when it is first asked for.
-// `key`: `g` and this letter go there. `main`: on a telephone it has its place at the bottom, the others are under More.
+// The views, in menu order. A view's module is loaded when it is first opened.
+// `key`: its shortcut after `g`. `main`: on a phone it is in the bottom bar, not under More. `needs`: the required role.
 
 export const views = [
-  { path: "/", title: "Now", icon: "now", tag: "view-now", module: "./now.js", css: true, menu: true, main: true, key: "n" },
+  { path: "/", title: "Overview", icon: "now", tag: "view-now", module: "./now.js", css: true, menu: true, main: true, key: "n" },
   { path: "/stacks", title: "Stacks", icon: "stacks", tag: "view-stacks", module: "./stacks.js", menu: true, main: true, key: "s" },
   { path: "/services", title: "Service", icon: "stacks", tag: "view-service", module: "./service.js" },
   { path: "/tasks", title: "Task", icon: "stacks", tag: "view-task", module: "./task.js" },
@@ -13,6 +13,7 @@ export const views = [
   { path: "/nodes", title: "Nodes", icon: "nodes", tag: "view-nodes", module: "./nodes.js", menu: true, key: "o" },
   { path: "/networks", title: "Networks", icon: "networks", tag: "view-networks", module: "./networks.js", menu: true, key: "w" },
   { path: "/volumes", title: "Volumes", icon: "volumes", tag: "view-volumes", module: "./volumes.js", menu: true, key: "v" },
+  { path: "/images", title: "Images", icon: "image", tag: "view-images", module: "./images.js", menu: true, key: "i" },
   { path: "/secrets", title: "Secrets and configs", icon: "secrets", tag: "view-secrets", module: "./secrets.js", menu: true, key: "c" },
-  { path: "/people", title: "People", icon: "people", tag: "view-people", module: "./people.js", menu: true, needs: "admin", key: "p" },
+  { path: "/users", alias: "/people", title: "Users", icon: "people", tag: "view-users", module: "./users.js", menu: true, needs: "admin", key: "p" },
 ];

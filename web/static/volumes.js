@@ -1,11 +1,12 @@
 // Volumes: on which node their data are, how large they are, and who has them.
 
-import { act, ask } from "./api.js";
+import { act, ask, posting } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
+import { fixButtons } from "./fixes.js";
 import { icon } from "./icons.js";
 import { confirm, fail, form } from "./notices.js";
-import { badge, empty, linkTo, nodeLink, since, size, stackOf, stateOfNode } from "./parts.js";
+import { badge, elapsed, empty, linkTo, nodeLink, since, size, span, stackOf, stateOfNode } from "./parts.js";
 import { go, title } from "./router.js";
 import { may } from "./session.js";
 import { View } from "./view.js";
@@ -18,8 +19,8 @@ function users(volume) {
 }
 
 function about(copy) {
-  const said = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size not known yet";
-  return copy.use && copy.copied_at ? [`${said} of `, since(copy.copied_at), " ago"] : said;
+  const said = [copy.size !== null && size(copy.size), copy.use].filter(Boolean).join(", ") || "size unknown";
+  return copy.use && copy.copied_at ? [`${said} from `, since(copy.copied_at), " ago"] : said;
 }
 
 customElements.define(
@@ -48,10 +49,10 @@ customElements.define(
       const [name] = this.route.parts;
       title(name ?? "Volumes");
       const volumes = cluster.all("volume").filter((each) => name === undefined || each.spec.name === name);
-      if (name !== undefined && volumes.length === 0) return [h("h1", {}, name), cluster.synced && empty(`There is no volume called ${name} (any more).`, h("p", {}, h("a", { href: "/volumes" }, "All volumes")))];
+      if (name !== undefined && volumes.length === 0) return [h("h1", {}, name), cluster.synced && empty(`There is no volume named ${name}.`, h("p", {}, h("a", { href: "/volumes" }, "All volumes")))];
       return [
         h("div", { class: "row title" }, h("h1", { class: "grow" }, name ?? "Volumes"), name !== undefined && h("a", { class: "button quiet", href: "/volumes" }, "All volumes")),
-        volumes.length === 0 && cluster.synced && empty("There are none."),
+        volumes.length === 0 && cluster.synced && empty("There are no volumes."),
         volumes.length > 0 &&
           h(
             "section",
@@ -76,7 +77,7 @@ customElements.define(
         h("td", {}, h("a", { class: "strong break", href: linkTo.volume(volume) }, volume.spec.name), stack && h("p", { class: "small" }, h("a", { href: linkTo.stack(stack) }, stack))),
         h("td", { "data-label": "Data" }, h("div", {}, this.#place(volume, copies))),
         h("td", { "data-label": "Used by" }, h("div", {}, users(volume).map((service) => h("p", { key: service.id }, h("a", { href: linkTo.service(service) }, service.spec.name))))),
-        h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer}, which runs` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
+        h("td", { "data-label": "Last written", class: "muted" }, last?.open ? `by ${last.writer} (running)` : last?.written_at ? h("span", {}, since(last.written_at), ` ago by ${last.writer}`) : ""),
         h(
           "td",
           { class: "end" },
@@ -84,7 +85,7 @@ customElements.define(
             h(
               "span",
               { class: "tools" },
-              volume.node_id && !volume.move && h("button", { class: "round", title: "Move to another node", "aria-label": `Move ${volume.spec.name} to another node`, onclick: () => move(volume) }, icon("leave")),
+              volume.node_id && !volume.move && !homeIsLost(volume) && h("button", { class: "round", title: "Move to another node", "aria-label": `Move ${volume.spec.name} to another node`, onclick: () => move(volume) }, icon("leave")),
               h("button", { class: "round", title: "Remove", "aria-label": `Remove ${volume.spec.name}`, onclick: () => remove(volume, copies) }, icon("remove")),
             ),
         ),
@@ -93,30 +94,63 @@ customElements.define(
 
     #place(volume, copies) {
       const rows = copies.map((copy) => h("p", { key: copy.node }, nodeLink(copy.node), " ", h("span", { class: "muted" }, about(copy))));
-      if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "nowhere yet"));
-      if (volume.move) rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", word: `to ${nameOf(cluster.get("node", volume.move.to))}: ${volume.move.phase ?? "copying"}` })));
+      if (rows.length === 0) rows.push(volume.node_id ? h("p", {}, nodeLink(volume.node_id), this.#copies === null ? h("span", { class: "muted" }, " …") : "") : h("p", { class: "muted" }, "not on any node yet"));
+      const { progress, trouble } = cluster.said("volume", volume.id);
+      if (volume.move) {
+        const word = `${volume.move.snapshot ? "restoring on" : "moving to"} ${nameOf(cluster.get("node", volume.move.to))}`;
+        rows.push(h("p", { key: "move" }, badge({ tone: volume.move.error ? "bad" : "busy", word }), ` ${progress?.step ?? ""} `, elapsed(volume.move.since)));
+      }
       if (volume.trouble) rows.push(h("p", { key: "trouble", class: "bad-text small" }, volume.trouble));
       if (volume.backups?.at) rows.push(h("p", { key: "backup", class: "muted" }, "backed up ", since(volume.backups.at), " ago"));
-      if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `went on from a copy of ${new Date(volume.started_from * 1000).toLocaleString()}`));
-      const { trouble } = cluster.said("volume", volume.id);
+      if (volume.started_from) rows.push(h("p", { key: "failover", class: "muted" }, `failed over to a copy from ${new Date(volume.started_from * 1000).toLocaleString()}`));
       if (trouble) rows.push(h("p", { key: "failing", class: "bad-text small" }, trouble.said[0]));
+      const lost = homeIsLost(volume) && !volume.move;
+      rows.push(h("div", { key: "fixes", class: "row fixes" }, fixButtons(lost ? [["fail_over", volume.id], ["restore_volume", volume.id]] : trouble?.fixes)));
       return rows;
     }
   },
 );
 
-async function move(volume) {
-  const nodes = cluster.all("node").filter((node) => node.id !== volume.node_id && stateOfNode(node) === "ready");
-  if (nodes.length === 0) return fail("There is no other node that is ready.");
-  const given = await form(`Move ${volume.spec.name}`, [{ name: "node", label: "To", value: nodes[0].id, options: nodes.map((node) => ({ value: node.id, label: nameOf(node) })) }], {
-    text: "Its data are copied while its services run; these stop for the rest alone, and start on the other node.",
-    yes: "Move",
-  });
-  if (given) await act("POST", `/api/volumes/${volume.id}/move`, given, `${volume.spec.name} is on its way.`);
+function homeIsLost(volume) {
+  return Boolean(volume.node_id) && ["down", "disconnected", "removed"].includes(cluster.get("node", volume.node_id)?.status?.state ?? "removed");
 }
+
+/** Asks for one of the other ready nodes and posts it to the volume's `action`. Nodes with the newest copies come first. */
+function chooseNode(volume, action, { heading, label = nameOf, done, ...options }) {
+  const nodes = cluster.all("node").filter((node) => node.id !== volume.node_id && stateOfNode(node) === "ready");
+  if (nodes.length === 0) return fail("No other node is ready.");
+  nodes.sort((a, b) => copiedAt(volume, b) - copiedAt(volume, a));
+  const field = { name: "node", label: "Node", value: nodes[0].id, options: nodes.map((node) => ({ value: node.id, label: label(node) })) };
+  return form(heading, [field], { ...options, submit: posting(`/api/volumes/${volume.id}/${action}`, () => done) });
+}
+
+const copiedAt = (volume, node) => volume.copies?.find((copy) => copy.node_id === node.id)?.at ?? 0;
+
+export function move(volume) {
+  const text = "The data is copied while the services run. They stop only for the final sync, then start on the new node.";
+  return chooseNode(volume, "move", { heading: `Move ${volume.spec.name}`, text, yes: "Move", done: `Moving ${volume.spec.name}.` });
+}
+
+export function failOver(volume) {
+  return chooseNode(volume, "fail-over", {
+    heading: `Start the services of ${volume.spec.name} on another node`,
+    text: "The services start from that node's copy, without anything written since. If the node has no copy, the volume starts empty. The data on the failed node is not deleted.",
+    label: (node) => `${nameOf(node)}: ${copiedAt(volume, node) ? `copy from ${span(cluster.now() - copiedAt(volume, node))} ago` : "no copy, starts empty"}`,
+    yes: "Start there",
+    danger: true,
+    done: `Starting the services of ${volume.spec.name}.`,
+  });
+}
+
+export function restore(volume) {
+  const text = `The services start from the backup of ${span(cluster.now() - volume.backups.at)} ago, without anything written since.`;
+  return chooseNode(volume, "restore", { heading: `Restore ${volume.spec.name}`, text, yes: "Restore", danger: true, done: `Restoring ${volume.spec.name}.` });
+}
+
+export const backUp = (volume) => act("POST", `/api/volumes/${volume.id}/backup`, {}, `Backing up ${volume.spec.name}.`);
 
 async function remove(volume, copies) {
   const data = copies.reduce((sum, copy) => sum + (copy.size ?? 0), 0);
-  const yes = await confirm(`Remove ${volume.spec.name} and its data?`, { text: `${data ? `${size(data)} are lost` : "What is in it is lost"}, on every node. There is no way back.`, yes: "Remove for good", danger: true });
-  if (yes && (await act("DELETE", `/api/volumes/${volume.id}`, undefined, `${volume.spec.name} is removed.`))) go("/volumes");
+  const yes = await confirm(`Remove ${volume.spec.name} and its data?`, { text: `This deletes ${data ? `${size(data)} of data` : "its data"} on all nodes. It cannot be undone.`, yes: "Remove permanently", danger: true });
+  if (yes && (await act("DELETE", `/api/volumes/${volume.id}`, undefined, `Removed ${volume.spec.name}.`))) go("/volumes");
 }

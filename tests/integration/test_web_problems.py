@@ -1,0 +1,194 @@
+"""The web UI in a browser: what it shows for a problem, and the buttons that fix it."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+
+import pytest
+from playwright.sync_api import expect
+
+from pyswarm.api import LogMessage
+from pyswarm.errors import Invalid
+from pyswarm.objects import Meta, Service, Task, TaskState, TaskStatus, Volume, VolumeCopy, VolumeMove
+from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec, VolumeSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
+from tests.e2e.browser import looking
+from tests.integration.made_up import NODES
+from tests.integration.test_page import _misses, visit
+from tests.unit.cli_manager import CliManager
+
+ATLAS, BOREA, CYGNUS = NODES
+SPEC = TaskSpec(container=ContainerSpec(image="app:1"))
+
+
+def task(id, service, state, error=None, **fields):
+    status = with_error(
+        TaskStatus(state=state, timestamp=time.time() - 20, container_id=id), error, time.time()
+    )
+    return Task(
+        id=id,
+        service_id=service,
+        service_name=service,
+        slot=1,
+        spec=SPEC,
+        spec_version=1,
+        status=status,
+        **fields,
+    )
+
+
+NODE_DOWN = reason(
+    Code.WAITING_FOR_VOLUME_NODE, reason(Code.NODE_DOWN), node="cygnus", volume="data", copy="borea"
+)
+
+
+def objects(now):
+    return (
+        *NODES,
+        *(Service(id=name, spec=ServiceSpec(name=name, task=SPEC)) for name in ("app", "db")),
+        task(
+            "crashed",
+            "app",
+            TaskState.FAILED,
+            reason(Code.EXITED, exit_code=3),
+            node_id=ATLAS.id,
+            desired_state=TaskState.SHUTDOWN,
+            meta=Meta(created_at=now - 30),
+        ),
+        task(
+            "next",
+            "app",
+            TaskState.READY,
+            node_id=ATLAS.id,
+            desired_state=TaskState.READY,
+            meta=Meta(created_at=now - 20),
+            not_before=now + 3000,
+            backoff=9,
+            failing_since=now - 2100,
+        ),
+        task("waiting", "db", TaskState.PENDING, NODE_DOWN, meta=Meta(created_at=now - 240)),
+        Volume(
+            id="data",
+            spec=VolumeSpec(name="data"),
+            node_id=CYGNUS.id,
+            copies=(VolumeCopy(node_id=BOREA.id, at=now - 300),),
+        ),
+        Volume(
+            id="media",
+            spec=VolumeSpec(name="media"),
+            node_id=ATLAS.id,
+            move=VolumeMove(to=BOREA.id, group="media", since=now - 75),
+        ),
+    )
+
+
+@pytest.fixture(scope="module")
+def manager(tmp_path_factory):
+    with CliManager(tmp_path_factory.mktemp("manager"), objects=objects(time.time())) as manager:
+        manager.played.answers["volume.copies"] = []
+        manager.played.logs.append(
+            LogMessage(task_id="crashed", nanos=1, data=b"\x1b[31mno <b>config</b>\x1b[0m\n")
+        )
+        yield manager
+
+
+@pytest.fixture(scope="module")
+def page(manager, tmp_path_factory):
+    with looking({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
+        yield page
+
+
+def test_a_crash_loop_shows_its_duration_and_last_log_lines(page):
+    visit(page, "/services/app")
+    expect(page.locator("last-lines pre")).to_have_text("no <b>config</b>")
+    expect(page.locator(".trouble strong")).to_contain_text(
+        re.compile(r"0 of 1 running, for [345]\d minutes")
+    )
+    expect(page.get_by_role("region", name="Tasks")).to_contain_text("failed, restarting in")
+    assert not _misses(page)
+
+
+def test_a_service_on_a_dead_node_is_started_from_a_copy(manager, page):
+    visit(page, "/")
+    page.get_by_role("button", name="Start on another node").click()
+    options = page.get_by_role("dialog").get_by_role("option")
+    expect(options).to_contain_text(["borea: copy from", "atlas: no copy, starts empty"])
+    page.get_by_role("button", name="Start there").click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    assert manager.objects(lambda view: view.get(Volume, "data")).node_id == BOREA.id
+
+
+def test_a_moving_volume_shows_its_step_and_elapsed_time(page):
+    visit(page, "/volumes/media")
+    expect(page.get_by_role("main")).to_contain_text(
+        "moving to borea copying the data while the services run"
+    )
+    expect(page.locator("elapsed-time")).to_contain_text(" min ")
+
+
+def test_a_dialog_stays_open_when_the_request_fails(page):
+    visit(page, "/services/app")
+    page.get_by_role("button", name="Image", exact=True).click()
+    page.get_by_label("Image", exact=True).fill(" ")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("image")
+    expect(page.get_by_role("button", name="Update")).to_be_enabled()
+
+
+def test_images_are_listed_pulled_and_removed(manager, page):
+    answers = manager.played.answers
+    answers["image.ls"] = [
+        {"Id": "sha256:" + "ab" * 32, "RepoTags": ["app:1"], "Size": 5 << 20, "Containers": 2}
+    ]
+    answers["image.pull"] = {"id": "x", "digest": "", "newer": True}
+    answers["image.rm"] = Invalid("image app:1 is in use")
+    visit(page, "/images")
+    expect(page.get_by_role("row").last).to_contain_text("5.0 MiB2 containers")
+    page.get_by_role("button", name="Pull").click()
+    page.get_by_role("textbox").fill("app:2")
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("Pulled app:2.")).to_be_visible()
+    page.get_by_role("button", name="Remove app:1").click()
+    page.get_by_role("dialog").get_by_role("button", name="Remove").click()
+    expect(page.get_by_role("alert")).to_contain_text("is in use")
+    assert next(args for verb, args in manager.played.asked if verb == "image.rm")["references"] == ["app:1"]
+    page.get_by_role("link", name="Nodes").click()
+    expect(page.get_by_role("alert")).to_have_count(0)
+
+
+def test_an_upgrade_shows_its_step(manager, page):
+    manager.played.answers["node.program"] = {
+        "upgrade": {"phase": "installing", "text": "", "since": time.time() - 90}
+    }
+    visit(page, "/nodes/atlas")
+    expect(page.locator("node-upgrade")).to_contain_text("installing the new version")
+    expect(page.locator("node-upgrade elapsed-time")).to_contain_text(" min ")
+
+
+def test_an_invalid_log_search_is_reported(page):
+    page.get_by_role("link", name="Logs").first.click()
+    page.get_by_label("Search the logs").fill("/[unclosed/")
+    expect(page.get_by_role("alert")).to_contain_text("not a valid regular expression")
+
+
+def test_a_viewer_gets_no_forms_or_buttons(page):
+    viewer = {
+        "person": {"name": "vic", "role": "viewer"},
+        "cluster": {"id": "c", "name": "prod"},
+        "auth": "token",
+    }
+    page.route("**/api/session", lambda route: route.fulfill(body=json.dumps(viewer)))
+    try:
+        visit(page, "/")
+        expect(page.get_by_role("banner")).to_contain_text("prod")
+        expect(page.get_by_role("banner")).to_contain_text("vic")
+        expect(page.get_by_role("region", name="Problems").get_by_role("button")).to_have_count(0)
+        for path, role in (("shell", "operator"), ("deploy", "operator"), ("people", "admin")):
+            page.goto(f"{page.url.rpartition('/')[0]}/{path}")
+            expect(page.get_by_role("main")).to_contain_text(f"You need the {role} role")
+            expect(page.get_by_role("main").get_by_role("button")).to_have_count(0)
+    finally:
+        page.unroute("**/api/session")

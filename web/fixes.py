@@ -1,0 +1,67 @@
+"""Choose the buttons that the web UI offers for a problem. `static/fixes.js` draws them and carries them out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from pyswarm.objects import Node, NodeState, Reason, Service, Volume
+from pyswarm.status.codes import Code
+from pyswarm.status.diagnosis import can_roll_back
+from pyswarm.status.health import Health
+
+Fix = tuple[str, str]
+"""An action, and the name or id of the object that it applies to; "" if it needs none."""
+
+_NODE_LOST = (Code.NODE_DOWN, Code.NODE_DISCONNECTED, Code.NODE_GONE)
+_NODE_INACTIVE = (Code.NODE_DRAINED, Code.NODE_PAUSED)
+_BY_CODE: Mapping[str, tuple[str, str]] = {
+    Code.DEPENDENCY_UNMET: ("open_service", "service"),
+    Code.INSUFFICIENT_CPU: ("add_node", ""),
+    Code.INSUFFICIENT_MEMORY: ("add_node", ""),
+    Code.CONSTRAINT_UNMET: ("open_nodes", ""),
+    Code.NODE_DRAINED: ("open_nodes", ""),
+    Code.NODE_PAUSED: ("open_nodes", ""),
+    Code.NODE_UNHEALTHY: ("open_nodes", ""),
+    Code.DISK_FULL: ("open_images", ""),
+}
+"""For a reason code: the action, and the name of the reason's argument that it applies to."""
+
+
+def for_service(service: Service, health: Health) -> Sequence[Fix]:
+    if health.level != "unhealthy":
+        return ()
+    if waiting := [found for each in health.reasons if (found := each.find(Code.WAITING_FOR_VOLUME_NODE))]:
+        return list(dict.fromkeys(fix for each in waiting for fix in _for_volume_node(each)))
+    fixes: list[Fix] = []
+    for found in (cause for each in health.reasons for cause in each.walk()):
+        if found.code in (Code.IMAGE_UNAVAILABLE, Code.REGISTRY_DENIED):
+            fixes.append(("change_image", service.id))
+        elif found.code in _BY_CODE:
+            action, argument = _BY_CODE[found.code]
+            fixes.append((action, found.argument(argument)))
+    if can_roll_back(service):
+        fixes.append(("roll_back", service.id))
+    return list(dict.fromkeys(fixes))
+
+
+def _for_volume_node(waiting: Reason) -> Iterator[Fix]:
+    volume, cause = waiting.argument("volume"), waiting.causes[0].code if waiting.causes else ""
+    if cause in _NODE_LOST:
+        yield "fail_over", volume
+        yield "restore_volume", volume
+        return
+    if cause in _NODE_INACTIVE:
+        yield "activate_node", waiting.argument("node")
+    yield "move_volume", volume
+
+
+def for_node(node: Node) -> Sequence[Fix]:
+    if node.status.state == NodeState.DOWN:
+        return [("remove_node", node.id)]
+    disk_full = any(each.check == "disk" for each in node.description.findings)
+    return [("open_images", node.id)] if disk_full else ()
+
+
+def for_volume(volume: Volume, health: Health) -> Sequence[Fix]:
+    failed = any(each.code == Code.BACKUP_FAILED for each in health.reasons)
+    return [("back_up_volume", volume.id)] if failed else ()

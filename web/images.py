@@ -1,0 +1,78 @@
+"""List, pull, remove and prune the images of a node."""
+
+from __future__ import annotations
+
+from aiohttp import web
+
+from pyswarm.api.node_commands import ListImages, PruneImages, PullImage, RemoveImages
+from pyswarm.concurrency import run_concurrently, until_first
+from pyswarm.errors import Invalid
+from pyswarm.objects import Node
+from pyswarm.remote.node_client import ask
+from web.request import Call, Route, answer
+
+PROGRESS_PERIOD = 0.25
+"""Seconds between two progress messages of a pull."""
+
+
+async def images(call: Call) -> web.StreamResponse:
+    found = await ask(call.client, ListImages(), node=(await call.named(Node)).id)
+    return answer(
+        [
+            {
+                "id": each["Id"],
+                "tags": each.get("RepoTags") or [],
+                "digests": each.get("RepoDigests") or [],
+                "created": each.get("Created", 0),
+                "size": each.get("Size", 0),
+                "containers": each.get("Containers", 0),
+            }
+            for each in found
+        ]
+    )
+
+
+def _references(call: Call) -> tuple[str, ...]:
+    references = tuple(each.strip() for each in call.texts("image"))
+    if not references or not all(references):
+        raise Invalid("specify an image, such as nginx:1.27")
+    return references
+
+
+async def pull(call: Call) -> web.StreamResponse:
+    """Pull an image. The WebSocket gets the latest progress line as `step`, then `done`."""
+    request, node = PullImage(reference=_references(call)[0]), await call.named(Node)
+    step = "Contacting the registry"
+
+    def note(line: str) -> None:
+        nonlocal step
+        step = line.strip() or step
+
+    async with (
+        call.socket() as socket,
+        run_concurrently(ask(call.client, request, node=node.id, say=note)) as (pulling,),
+    ):
+        while not pulling.done():
+            await socket.send_json({"step": step})
+            await until_first(pulling, timeout=PROGRESS_PERIOD)
+        await socket.send_json({"done": True, "newer": (await pulling)["newer"]})
+    return socket.response
+
+
+async def remove(call: Call) -> web.StreamResponse:
+    await ask(call.client, RemoveImages(references=_references(call)), node=(await call.named(Node)).id)
+    return answer({})
+
+
+async def prune(call: Call) -> web.StreamResponse:
+    """Remove the untagged images that no container uses."""
+    pruned = await ask(call.client, PruneImages(), node=(await call.named(Node)).id)
+    return answer({"reclaimed": pruned["reclaimed"]})
+
+
+ROUTES = (
+    Route("GET", "/api/nodes/{id}/images", images),
+    Route("GET", "/api/nodes/{id}/images/pull", pull, needs="operator"),
+    Route("DELETE", "/api/nodes/{id}/images", remove, needs="operator"),
+    Route("POST", "/api/nodes/{id}/images/prune", prune, needs="operator"),
+)

@@ -1,0 +1,32 @@
+// Buttons that fix a problem; web/fixes.py chooses them. The code behind a button is loaded when it is clicked.
+
+import { cluster } from "./cluster.js";
+import { h } from "./dom.js";
+import { go } from "./router.js";
+import { may } from "./session.js";
+
+// `kind`: the type of the object that the action applies to. `when`: whether the action is possible for that object.
+const FIXES = {
+  roll_back: { label: "Roll back", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).rollBack(service) },
+  change_image: { label: "Change image", needs: "operator", kind: "service", run: async (service) => (await import("./actions.js")).updateImage(service) },
+  open_service: { label: "Show dependency", kind: "service", run: (service) => go(`/services/${encodeURIComponent(service.spec.name)}`) },
+  open_nodes: { label: "Show nodes", run: () => go("/nodes") },
+  open_images: { label: "Show images", run: (_, node) => go(node ? `/images?node=${node}` : "/images") },
+  add_node: { label: "Add a node", needs: "admin", run: async () => (await import("./nodes.js")).join() },
+  activate_node: { label: "Activate node", needs: "admin", kind: "node", run: async (node) => (await import("./nodes.js")).activate(node) },
+  remove_node: { label: "Remove node", needs: "admin", kind: "node", run: async (node) => (await import("./nodes.js")).removeNode(node) },
+  fail_over: { label: "Start on another node", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).failOver(volume) },
+  restore_volume: { label: "Restore backup", needs: "operator", kind: "volume", when: (volume) => volume.backups?.at, run: async (volume) => (await import("./volumes.js")).restore(volume) },
+  move_volume: { label: "Move volume", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).move(volume) },
+  back_up_volume: { label: "Back up now", needs: "operator", kind: "volume", run: async (volume) => (await import("./volumes.js")).backUp(volume) },
+};
+
+/** Returns a button for each of the `fixes` (`[action, name or id]`) that the user is allowed to use. */
+export function fixButtons(fixes = []) {
+  return fixes.map(([action, ref]) => {
+    const { label, needs = "viewer", kind, when = () => true, run } = FIXES[action];
+    const object = kind && cluster.named(kind, ref);
+    if (!may(needs) || (kind && !(object && when(object)))) return null;
+    return h("button", { class: "button", key: `${action} ${ref}`, onclick: () => run(object, ref) }, label);
+  });
+}

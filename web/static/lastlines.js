@@ -1,0 +1,20 @@
+// <last-lines task="ID">: the last log lines of a task that has stopped.
+
+import { ask } from "./api.js";
+import { h, render } from "./dom.js";
+import { plain } from "./logtext.js";
+
+const SHOWN = 5;
+
+customElements.define(
+  "last-lines",
+  class extends HTMLElement {
+    static observedAttributes = ["task"];
+
+    async attributeChangedCallback(_name, _previous, task) {
+      const { lines } = await ask("GET", `/api/tasks/${task}/last-lines`).catch(() => ({ lines: [] }));
+      if (task !== this.getAttribute("task")) return;
+      render(this, lines.length > 0 && [h("p", { class: "small muted" }, "Last log lines"), h("pre", {}, lines.slice(-SHOWN).map(plain).join("\n"))]);
+    }
+  },
+);

@@ -1,0 +1,53 @@
+// The resource usage of machines, services and tasks. It is streamed only while a view shows it.
+
+import { socket } from "./api.js";
+import { cluster } from "./cluster.js";
+
+const HOUR = 60; // minutes
+const RETRY = 5000; // milliseconds
+const SERIES = ["cpu", "memory", "disk"];
+
+let known = {};
+
+/** Returns `{cpu, memory, disk, disk_size, hour}` in cores and bytes, or undefined. `hour` has a value per minute of each series.
+ * The kinds are "service", "task", "node" (its containers) and "machine" (the node's whole machine). */
+export function use(kind, id) {
+  return known[kind]?.[id];
+}
+
+/** Returns the usage of a node's machine. An agent before 0.3.0 reports only its containers: then `containers` is true. */
+export function useOfNode(id) {
+  return use("machine", id) ?? (use("node", id) && { ...use("node", id), containers: true });
+}
+
+/** Streams usage, including each task of the `services` and the last hour of the ids in `hours`. Returns a function that stops it. */
+export function follow(services = [], hours = services) {
+  let stream = null;
+  let timer = 0;
+  let minute = 0;
+  const begin = () => {
+    known = {};
+    minute = Date.now();
+    stream = socket(`/api/figures?${new URLSearchParams([...services.map((id) => ["service", id]), ...hours.map((id) => ["hour", id])])}`, {
+      message(found) {
+        const nextMinute = Date.now() - minute >= 60000;
+        if (nextMinute) minute = Date.now();
+        for (const [kind, byId] of Object.entries(found)) {
+          known[kind] = Object.fromEntries(Object.entries(byId).map(([id, now]) => [id, withHour(now, use(kind, id), nextMinute)]));
+        }
+        cluster.changed("usage");
+      },
+      closed: () => (timer = setTimeout(begin, RETRY)),
+    });
+  };
+  begin();
+  return () => {
+    clearTimeout(timer);
+    stream.close();
+  };
+}
+
+function withHour(now, previous, nextMinute) {
+  const past = (name) => (now.hour ?? previous?.hour)?.[name] ?? [];
+  return { ...now, hour: Object.fromEntries(SERIES.map((name) => [name, nextMinute ? [...past(name), now[name] ?? 0].slice(-HOUR) : past(name)])) };
+}

@@ -1,0 +1,93 @@
+// People: who may use the cluster, and what they may. For administrators.
+
+import { act, ask, posting } from "./api.js";
+import { h } from "./dom.js";
+import { icon } from "./icons.js";
+import { confirm, form } from "./notices.js";
+import { empty, since } from "./parts.js";
+import { View } from "./view.js";
+
+const HINT = "viewer, operator or admin. operator=shop,blog limits a role to those stacks. Separate several roles with spaces.";
+const PASSWORD = { name: "password", label: "Password", type: "password", hint: "At least 15 characters." };
+
+customElements.define(
+  "view-users",
+  class extends View {
+    #people = null;
+    #trouble = "";
+
+    opened() {
+      this.#load();
+    }
+
+    async #load() {
+      try {
+        this.#people = await ask("GET", "/api/people");
+      } catch (error) {
+        this.#trouble = error.message;
+      }
+      this.update();
+    }
+
+    async #done(work) {
+      if (await work) await this.#load();
+    }
+
+    render() {
+      return [
+        h("div", { class: "row title" }, h("h1", { class: "grow" }, "Users"), h("button", { class: "button", onclick: () => this.#create() }, icon("plus"), "New user")),
+        this.#trouble && h("p", { class: "bad-text" }, this.#trouble),
+        this.#people?.length === 0 && empty("There are no users yet.", h("p", { class: "muted" }, "The command line on a manager, and any context without a user, has full access.")),
+        this.#people?.length > 0 && this.#list(),
+      ];
+    }
+
+    #list() {
+      const table = h(
+        "table",
+        { class: "list folds" },
+        h("thead", {}, h("tr", {}, ["Name", "Roles", "Created"].map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")))),
+        h("tbody", {}, this.#people.map((person) => this.#row(person))),
+      );
+      return h("section", { class: "card", "aria-label": "Users" }, table);
+    }
+
+    #row({ name, roles, created_at }) {
+      const tool = (title, picture, work) => h("button", { class: "round", title, "aria-label": `${title}: ${name}`, onclick: () => this.#done(work()) }, icon(picture));
+      return h(
+        "tr",
+        { key: name },
+        h("td", { class: "break" }, h("strong", {}, name)),
+        h("td", { "data-label": "Roles", class: "break" }, roles),
+        h("td", { "data-label": "Created", class: "muted nowrap" }, since(created_at), " ago"),
+        h("td", { class: "end" }, h("span", { class: "tools" }, tool("Change roles", "people", () => change(name, roles)), tool("Set password", "secrets", () => reset(name)), tool("Remove", "remove", () => remove(name)))),
+      );
+    }
+
+    async #create() {
+      const fields = [{ name: "name", label: "Name", required: true }, { name: "roles", label: "Roles", value: "viewer", required: true, hint: HINT }, { ...PASSWORD, hint: "At least 15 characters. Without a password, the user can use only the command line." }];
+      await this.#done(form("New user", fields, { yes: "Create", submit: posting("/api/people", ({ name }) => `Created ${name}.`, { create: true }) }));
+    }
+  },
+);
+
+function change(name, roles) {
+  const submit = posting("/api/people", () => `Saved the roles of ${name}.`, { name });
+  return form(`Roles of ${name}`, [{ name: "roles", label: "Roles", value: roles, required: true, hint: HINT }], { text: "Changes apply immediately, including to open sessions.", submit });
+}
+
+function reset(name) {
+  const submit = posting("/api/password", () => `Changed the password of ${name}.`, { name });
+  return form(`Set the password of ${name}`, [{ ...PASSWORD, required: true }], { text: "This signs the user out everywhere.", submit });
+}
+
+async function remove(name) {
+  const yes = await confirm(`Remove ${name}?`, { text: "Their contexts and sessions stop working immediately.", yes: "Remove", danger: true });
+  return yes && act("DELETE", `/api/people/${encodeURIComponent(name)}`, undefined, `Removed ${name}.`);
+}
+
+/** Changes the user's own password, which ends all of their sessions. Returns whether it was changed. */
+export async function ownPassword() {
+  const fields = [{ name: "current", label: "Current password", type: "password", required: true }, { ...PASSWORD, label: "New password", required: true }];
+  return Boolean(await form("Change your password", fields, { text: "You will have to sign in again.", submit: posting("/api/password") }));
+}
