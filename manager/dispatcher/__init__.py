@@ -1,1 +1,1 @@
-"""The managers' side of the agents: sessions, what each node is told, streams over its connection."""
+"""The managers' side of the agent protocol: sessions, assignments, and streams over each agent's connection."""

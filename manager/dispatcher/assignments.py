@@ -1,9 +1,8 @@
-"""What each node is told: its tasks, what they need, and the tables of its networks and of the ingress.
+"""Computes each node's assignments: its tasks, their dependencies, and its network and ingress tables.
 
-`assignments_for` is the complete set for one node. `Tracker` remembers what each connected node was told
-and, after a commit, says which nodes get which delta: of tables only the members and ports that changed, so
-that a network costs what happens on it and not what is on it.
-"""
+`assignments_for` returns the complete set for one node. `Tracker` remembers what each connected node was sent, and
+computes each node's delta after a commit. Of a table, only changed members and ports are sent, so the cost depends on
+the changes in a network and not on its size."""
 
 from __future__ import annotations
 
@@ -41,18 +40,18 @@ _Stored = TypeVar("_Stored", Secret, Config, Volume)
 
 @dataclass(slots=True)
 class _Told:
-    """What a node knows."""
+    """The assignments that a node has been sent."""
 
     tasks: dict[str, Task]
     needs: Needs
     networks: dict[str, int]
-    """The number of each network's table."""
+    """The version number of each network's table."""
     ingress: int | None
-    """The number of the ingress ports' table; None: the node does not serve ingress."""
+    """The version number of the ingress table, or None if the node does not serve ingress ports."""
 
 
 def assignments_for(view: View, node_id: str) -> Assignments:
-    """The complete set of the node."""
+    """Return the node's complete set of assignments."""
     tables = Tables(view)
     return _complete(_look(view, node_id, tables), tables)
 
@@ -84,10 +83,10 @@ def _complete(now: _Told, tables: Tables) -> Assignments:
     )
 
 
-def _difference(before: _Told, now: _Told, tables: Tables) -> Assignments | None:
-    """What to tell a node that knows `before`; None when it knows all there is to know."""
-    whole, changes = _tables_news(before.networks, now.networks, tables)
-    ingress, ingress_changes = _ingress_news(before.ingress, now.ingress, tables.ingress)
+def _delta(before: _Told, now: _Told, tables: Tables) -> Assignments | None:
+    """Return the delta for a node that has `before`, or None if nothing has changed."""
+    whole, changes = _table_changes(before.networks, now.networks, tables)
+    ingress, ingress_changes = _ingress_changes(before.ingress, now.ingress, tables.ingress)
     delta = Assignments(
         complete=False,
         tasks=tuple(
@@ -111,10 +110,11 @@ def _difference(before: _Told, now: _Told, tables: Tables) -> Assignments | None
     return None if delta == _NOTHING else delta
 
 
-def _tables_news(
+def _table_changes(
     before: Mapping[str, int], now: Iterable[str], tables: Tables
 ) -> tuple[tuple[NetworkTable, ...], tuple[NetworkChange, ...]]:
-    """The networks' tables to be told whole, and the changes to those of which the node has the last one."""
+    """Return the network tables to send in full, and the changes to tables of which the node has the previous
+    version."""
     whole: list[NetworkTable] = []
     changes: list[NetworkChange] = []
     for id in now:
@@ -128,10 +128,10 @@ def _tables_news(
     return tuple(whole), tuple(changes)
 
 
-def _ingress_news(
+def _ingress_changes(
     before: int | None, now: int | None, table: IngressTable
 ) -> tuple[tuple[IngressPort, ...] | None, tuple[IngressChange, ...]]:
-    """The ingress ports' table, whole or what changed."""
+    """Return the ingress table in full, or its changes."""
     if before == now:
         return None, ()
     if now is None:
@@ -153,8 +153,8 @@ def _gone(before: Mapping[str, object], now: Mapping[str, object]) -> tuple[str,
 
 
 def same_for_agent(one: Task, other: Task) -> bool:
-    """Whether two versions of a task ask the same of the agent. What the agent itself reported is not news
-    to it, nor is what only managers read."""
+    """Return whether two versions of a task are the same to its agent. The agent's own status, and fields that only
+    managers read, are ignored."""
     return one is other or (
         one.desired_state == other.desired_state
         and one.spec == other.spec
@@ -167,7 +167,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
 
 
 def _same_for_node(one: Task, other: Task) -> bool:
-    """Whether the node is to be told nothing new, of the task or of what it needs."""
+    """Return whether neither the task nor its dependencies have changed for its node."""
     return (
         one.node_id == other.node_id
         and told(one) == told(other)
@@ -177,12 +177,10 @@ def _same_for_node(one: Task, other: Task) -> bool:
 
 
 class Tracker:
-    """What every connected node was told.
+    """Tracks what each connected node has been sent.
 
-    `changed` is given each committed change, before or after the view shows it; `collect` then says, for all
-    changes since the last call together, what each node is to be told. A node is followed from `open` to
-    `close`.
-    """
+    Call `changed` with each committed change, before or after the view shows it. `collect` then returns each node's
+    delta for all changes since its last call. A node is tracked from `open` to `close`."""
 
     def __init__(self) -> None:
         self._told: dict[str, _Told] = {}
@@ -203,17 +201,18 @@ class Tracker:
     # ------------------------------------------------------------------------------------------------ sessions
 
     def open(self, view: View, node_id: str) -> Assignments:
-        """Follow the node from now on; returns its complete set."""
+        """Start tracking the node, and return its complete set of assignments."""
         tables = self._tables_of(view)
         self.close(node_id)
-        # Changes not collected yet may be in the tables or not; the node gets them again, which is harmless.
+        # The tables may already include changes that were not collected yet. The node gets them again, which is
+        # harmless.
         now = self._told[node_id] = _look(view, node_id, tables)
         self._follow(node_id, (), now.networks)
         return _complete(now, tables)
 
     def _tables_of(self, view: View) -> Tables:
-        """The tables; looked at whole when the view is another one: the state was read again, and whatever
-        happened meanwhile shows when each node is looked at."""
+        """Return the tables. If the view is a new one, the state was reloaded, so the tables and all nodes are checked
+        in full."""
         if self._tables is None:
             self._tables = Tables(view)
         elif self._view is not view:
@@ -230,7 +229,7 @@ class Tracker:
         return self._tables
 
     def close(self, node_id: str) -> None:
-        """The node is not connected any more."""
+        """Stop tracking a node that has disconnected."""
         known = self._told.pop(node_id, None)
         if known is not None:
             self._follow(node_id, known.networks, ())
@@ -302,7 +301,7 @@ class Tracker:
             self._moved_nodes[change.obj.id] = None
 
     def collect(self, view: View) -> dict[str, Assignments]:
-        """The deltas of the connected nodes for all changes since the last call, by node id."""
+        """Return the deltas of the connected nodes for all changes since the last call, by node id."""
         tables = self._tables_of(view)
         self._note_moved_nodes(view, tables)
         renewed = self._update_tables(view, tables)
@@ -323,7 +322,7 @@ class Tracker:
         return deltas
 
     def _note_moved_nodes(self, view: View, tables: Tables) -> None:
-        """The addresses of their tasks lie behind another VXLAN endpoint now."""
+        """Mark the tasks of nodes whose VXLAN endpoint has changed."""
         for node_id in self._moved_nodes:
             for task in view.tasks_of_node(node_id):
                 self._note_member(task)
@@ -335,7 +334,7 @@ class Tracker:
         return any(id in needs.secrets or id in needs.configs or id in needs.volumes for id in self._needed)
 
     def _update_tables(self, view: View, tables: Tables) -> list[str]:
-        """Bring the tables up to date; returns the networks of those that became others, or are gone."""
+        """Update the tables, and return the ids of the networks whose table changed or was removed."""
         renewed: list[str] = []
         for network_id in sorted(dict.fromkeys((*self._members, *self._networks))):
             table = tables.networks.get(network_id)
@@ -360,7 +359,7 @@ class Tracker:
             tables.ingress.renew(view, self._services)
 
     def _whole(self, view: View, nodes: Iterable[str]) -> dict[str, Assignments]:
-        """Look again at everything that these nodes are told."""
+        """Recompute all assignments of these nodes."""
         assert self._tables is not None
         deltas: dict[str, Assignments] = {}
         for node_id in sorted(nodes):
@@ -369,25 +368,25 @@ class Tracker:
                 continue
             now = self._told[node_id] = _look(view, node_id, self._tables)
             self._follow(node_id, before.networks, now.networks)
-            delta = _difference(before, now, self._tables)
+            delta = _delta(before, now, self._tables)
             if delta is not None:
                 deltas[node_id] = delta
         return deltas
 
     def _tables_only(self, node_id: str, renewed: Iterable[str], tables: Tables) -> Assignments:
-        """Tell the node of tables that became others; its own tasks and what they need did not change."""
+        """Return a delta with only the changed tables, for a node whose tasks and their dependencies are unchanged."""
         known = self._told[node_id]
         mine = [id for id in renewed if id in known.networks]
         gone = tuple(id for id in mine if id not in tables.networks)
         stay = [id for id in mine if id in tables.networks]
-        whole, changes = _tables_news(known.networks, stay, tables)
+        whole, changes = _table_changes(known.networks, stay, tables)
         for id in gone:
             del known.networks[id]
         self._follow(node_id, gone, ())
         known.networks.update((id, tables.networks[id].number) for id in stay)
         ingress, ingress_changes = None, ()
         if known.ingress is not None:
-            ingress, ingress_changes = _ingress_news(known.ingress, tables.ingress.number, tables.ingress)
+            ingress, ingress_changes = _ingress_changes(known.ingress, tables.ingress.number, tables.ingress)
             known.ingress = tables.ingress.number
         return Assignments(
             complete=False,

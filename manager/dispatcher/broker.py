@@ -1,8 +1,7 @@
-"""Streams between managers and agents: logs, exec and node commands, over the agents' own connections.
+"""Carries logs, exec and node commands between managers and agents, over the agents' own connections.
 
-An agent may sit behind NAT, so nobody dials it: it listens for *demands* (`Dispatcher.Listen`) and opens one
-`Dispatcher.Answer` stream for each. Here the two ends meet: a demand is a pair of bounded queues.
-"""
+An agent may be behind NAT, so managers never dial it. It listens for stream requests (*demands*, `Dispatcher.Listen`)
+and opens one `Dispatcher.Answer` stream for each. This module joins the two ends with a pair of bounded queues."""
 
 from __future__ import annotations
 
@@ -21,18 +20,18 @@ from pyswarm.errors import NotFound, Unavailable
 log = logging.getLogger(__name__)
 
 QUEUE = 256
-"""Messages held per direction before the faster end waits."""
+"""The number of messages buffered per direction before the faster end waits."""
 LISTEN_TIMEOUT = 5.0
-"""Seconds that an agent which has just registered has to begin listening."""
+"""Seconds within which a newly registered agent must start listening."""
 ANSWER_TIMEOUT = 10.0
-"""Seconds that an agent has to open the answer to a demand."""
+"""Seconds within which an agent must open the answer stream for a request."""
 
 T = TypeVar("T")
 R = TypeVar("R")
 
 
 class Conversation:
-    """One demand and its answer. Closing it ends both ends' streams."""
+    """One stream request and its answer. Closing it ends the streams at both ends."""
 
     def __init__(self, demand: Demand, node_id: str, node_name: str, depth: int = QUEUE) -> None:
         """`node_name` is used in errors. `depth` messages are buffered per direction."""
@@ -51,15 +50,15 @@ class Conversation:
         return self._closed.is_set()
 
     async def send(self, message: AnswerInput) -> None:
-        """To the agent."""
+        """Send a message to the agent."""
         await self._put(self._inputs, message)
 
     async def finish_input(self) -> None:
-        """No more input will come."""
+        """Signal the end of input to the agent."""
         await self._put(self._inputs, None)
 
     async def answers(self) -> AsyncIterator[AnswerMessage]:
-        """From the agent, until it ends its stream. Raises Unavailable when it never opens it."""
+        """Yield the agent's messages until it ends its stream. Raises Unavailable if it never opens the stream."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(ANSWER_TIMEOUT):
                 await self._first(self.answered.wait())
@@ -71,19 +70,19 @@ class Conversation:
             yield message
 
     async def push(self, message: AnswerMessage) -> None:
-        """The agent's side: one answer."""
+        """Queue one answer from the agent."""
         await self._put(self._answers, message)
 
     async def finish_answers(self) -> None:
         await self._put(self._answers, None)
 
     async def inputs(self) -> AsyncIterator[AnswerInput]:
-        """The agent's side: what the asker sends."""
+        """Yield the requester's messages, for the agent."""
         while (message := await self._get(self._inputs)) is not None:
             yield message
 
     async def over(self, pump: asyncio.Future[None]) -> None:
-        """The agent's side: until `pump` has taken over all answers, or the asker is gone."""
+        """Wait until `pump` has queued all of the agent's answers, or the requester has disconnected."""
         await self._first(asyncio.wait({pump}))
 
     def close(self) -> None:
@@ -104,29 +103,29 @@ class Conversation:
         return await self._first(queue.get())
 
     async def _first(self, work: Coroutine[Any, Any, R]) -> R | None:
-        """The result of `work`, or None as soon as the conversation is closed."""
+        """Return the result of `work`, or None as soon as the conversation is closed."""
         return await first_result(work, self._closed.wait())
 
 
 class LogBroker:
-    """The demands that are open, by node."""
+    """Tracks the open stream requests of each node."""
 
     def __init__(self, ids: IdSource) -> None:
         self._ids = ids
         self._listeners: dict[str, asyncio.Queue[Demand | None]] = {}
         self._arrival = asyncio.Event()
         self.registered: Callable[[str], bool] = lambda node_id: False
-        """Whether a node has a session, so that it will listen in a moment (set by the dispatcher)."""
+        """Returns whether a node has a session, and so is about to listen (set by the dispatcher)."""
         self.name_of: Callable[[str], str] = lambda node_id: node_id
         """Returns the name by which errors refer to a node (set by the dispatcher)."""
         self._conversations: dict[str, Conversation] = {}
 
     def connected(self, node_id: str) -> bool:
-        """Whether demands to this node are heard."""
+        """Return whether the node is listening for stream requests."""
         return node_id in self._listeners
 
     async def listen(self, node_id: str) -> AsyncGenerator[Demand]:
-        """The demands to one node; a second listener takes over from the first, with what it has not taken."""
+        """Yield the stream requests for one node. A new listener replaces the previous one and inherits its backlog."""
         queue: asyncio.Queue[Demand | None] = asyncio.Queue()
         former = self._listeners.get(node_id)
         if former is not None:
@@ -152,8 +151,8 @@ class LogBroker:
 
     @contextlib.asynccontextmanager
     async def ask(self, node_id: str, demand: Demand, depth: int = QUEUE) -> AsyncGenerator[Conversation]:
-        """Open a conversation with a node's agent; Unavailable when it does not listen. `depth` messages are
-        held per direction before the faster end waits."""
+        """Open a conversation with a node's agent. Raises Unavailable if the agent is not listening. `depth` messages
+        are buffered per direction."""
         listener = await self._listener(node_id)
         demand = replace(demand, id=self._ids.new_id())
         conversation = Conversation(demand, node_id, self.name_of(node_id), depth)
@@ -178,7 +177,7 @@ class LogBroker:
     async def answer(
         self, node_id: str, messages: AsyncIterator[AnswerMessage]
     ) -> AsyncGenerator[AnswerInput]:
-        """Serve an agent's answer stream: its first message names the demand."""
+        """Serve an agent's answer stream. Its first message identifies the request."""
         first = await anext(messages, None)
         conversation = self._conversations.get(first.demand_id) if first is not None else None
         if conversation is None or conversation.node_id != node_id or conversation.answered.is_set():

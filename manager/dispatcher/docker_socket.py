@@ -1,8 +1,8 @@
-"""Docker's socket on workers: the bytes of a container there, handed to the Engine API of the leading manager.
+"""Relays the Docker socket of containers on workers to the leader's Engine API.
 
-Whoever speaks there rules the cluster, and the worker's root can speak like its containers. So a worker is let in only
-while a person has it that way (`pyswarm.status.docker_socket.NODE_LABEL`), and a task that mounts the socket is there.
-"""
+That socket gives full control of the cluster, and root on the worker can use it just as its containers can. A worker is
+therefore admitted only while it has the label `pyswarm.status.docker_socket.NODE_LABEL` and runs a task that mounts the
+socket."""
 
 from __future__ import annotations
 
@@ -24,22 +24,22 @@ log = logging.getLogger(__name__)
 
 PIECE = 64 * 1024
 MOST = 100
-"""Connections that a node may have at a time."""
+"""The most concurrent connections per node."""
 
 
 class DockerSocket:
-    """What comes from workers."""
+    """Serves workers' connections to the Docker socket."""
 
     def __init__(self, controller: Controller, path: Path | None) -> None:
         """`path` is this manager's own socket for Docker's clients."""
         self._controller = controller
         self._path = path
         self._talks: dict[str, set[asyncio.StreamWriter]] = {}
-        """By node."""
+        """The open connections by node id."""
         controller.observe(self._observe)
 
     async def serve(self, node_id: str, pieces: AsyncIterator[SocketPiece]) -> AsyncGenerator[SocketPiece]:
-        """One connection, until both ends have said all. Raises PermissionDenied, Unavailable."""
+        """Relay one connection until both ends have closed it. Raises PermissionDenied or Unavailable."""
         await self._controller.read(lambda view: check(view, node_id))
         talks = self._talks.setdefault(node_id, set())
         if len(talks) >= MOST:
@@ -61,7 +61,7 @@ class DockerSocket:
             writer.close()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
-        """Hang up on a node as soon as it may not any more."""
+        """Close a node's connections as soon as it loses permission."""
         del revision
         for changed in changes:
             if not isinstance(changed.obj, Node) or changed.obj.id not in self._talks:
@@ -80,7 +80,7 @@ async def _hand_on(pieces: AsyncIterator[SocketPiece], writer: asyncio.StreamWri
 
 
 def check(view: View, node_id: str) -> None:
-    """Raises PermissionDenied when containers on the node may not have the socket, or none does."""
+    """Raise PermissionDenied if the node may not use the socket, or no task on it mounts the socket."""
     node = view.get(Node, node_id)
     if node is None or not docker_socket.shared_with(node):
         name = view.hostname(node_id)

@@ -1,10 +1,10 @@
-"""When a task that is told to stop has no more requests to expect.
+"""Connection draining: determines when a stopping task can expect no more requests.
 
-The round that tells it takes it out of every table at the same time, but each node applies its tables when it gets to
-it, and a request that is sent meanwhile would find the task gone. So the nodes whose tables lose such a task are asked
-to say when they have done so, and when the last has, the task's node is told that it need not wait any longer. Pure; a
-new leader knows nothing of this, and need not: the agent waits for this word for a limited time only.
-"""
+The commit that stops a task also removes it from all tables, but each node applies its tables with some delay, and a
+request sent in that time would fail. Nodes whose tables lose such a task are therefore asked to acknowledge the change.
+After the last acknowledgement, the task's node is told to stop waiting.
+
+Pure. A new leader loses this state, which is harmless, because the agent waits only for a limited time."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from pyswarm.objects import Assignments, Task, TaskState
 class _Drain:
     node_id: str
     number: int
-    """That the nodes are to acknowledge."""
+    """The sequence number that the nodes must acknowledge."""
     waiting: set[str]
-    """Those that have not."""
+    """The ids of the nodes that have not acknowledged it yet."""
 
 
 class ConnectionDraining:
-    """The tasks that are leaving the tables, by id."""
+    """Tracks the stopping tasks that are being removed from the tables."""
 
     def __init__(self) -> None:
         self._draining: dict[str, _Drain] = {}
@@ -35,8 +35,8 @@ class ConnectionDraining:
     def begin(
         self, changes: Sequence[Changed], deltas: Mapping[str, Assignments], deaf: Iterable[str]
     ) -> Mapping[str, Assignments]:
-        """The deltas of a commit, with what has to be said for the tasks that it tells to stop. `deaf` are the nodes
-        that may have a table and are not connected: nobody knows when they will have it right."""
+        """Return a commit's deltas, with acknowledgement requests added for the tasks that it stops. `deaf` are
+        disconnected nodes that may have a table; when they will apply the change is unknown."""
         leaving: list[Task] = []
         for changed in changes:
             before, after = changed.of(Task)
@@ -63,7 +63,8 @@ class ConnectionDraining:
         return told
 
     def applied(self, node_id: str, number: int) -> Mapping[str, tuple[str, ...]]:
-        """The node's tables are those of `number`; returns the tasks that nobody sends to any more, by node."""
+        """Record that the node has applied the tables of `number`. Returns the tasks that no longer get traffic, by
+        node id."""
         for drain in self._draining.values():
             if drain.number <= number:
                 drain.waiting.discard(node_id)
@@ -78,7 +79,7 @@ class ConnectionDraining:
 
 
 def _leaves(before: Task, after: Task) -> bool:
-    """Whether a task that got requests is told to stop."""
+    """Return whether this change tells a task that was getting traffic to stop."""
     return (
         healthy(before)
         and after.status.state == TaskState.RUNNING
@@ -87,7 +88,8 @@ def _leaves(before: Task, after: Task) -> bool:
 
 
 def _tables(delta: Assignments) -> frozenset[str] | None:
-    """The networks whose tables the delta changes; None when it changes that of ingress ports, which lead anywhere."""
+    """Return the networks whose tables the delta changes, or None if it changes the ingress table, which affects all
+    networks."""
     if delta.ingress is not None or delta.ingress_changes:
         return None
     changed = [change.network_id for change in delta.network_changes]

@@ -1,7 +1,6 @@
-"""Images from node to node: a node that has no registry to pull from gets a copy from one that has the image.
+"""Relays images between nodes, so that a node without a registry gets a copy from a node that has the image.
 
-The managers pass the pieces on as they come, a few at a time: the slower end sets the pace.
-"""
+The manager forwards the pieces as they arrive and buffers only a few, so the slower end sets the pace."""
 
 from __future__ import annotations
 
@@ -19,15 +18,15 @@ from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
 from pyswarm.objects import Task, TaskState
 
 RELAYS = 8
-"""Copies that pass through this manager at a time; more wait for their turn."""
+"""The most concurrent transfers through this manager. Further transfers wait."""
 DEPTH = 8
-"""Pieces (of 256 KiB) held of each."""
+"""The number of 256 KiB pieces buffered per transfer."""
 MOST_ASKED = 10
-"""Nodes that are asked whether they have an image."""
+"""The most nodes that are asked for an image."""
 
 
 class ImageRelay:
-    """Copies of images between the nodes of the cluster."""
+    """Relays image transfers between the cluster's nodes."""
 
     def __init__(self, controller: Controller, broker: LogBroker) -> None:
         self._controller = controller
@@ -35,8 +34,8 @@ class ImageRelay:
         self._turns = asyncio.Semaphore(RELAYS)
 
     async def copy(self, reference: str, node_id: str) -> AsyncGenerator[ImagePiece]:
-        """The image that `node_id` needs for one of its tasks. Raises PermissionDenied when no task of its
-        has it, NotFound when no node that is likely to have the image gives it."""
+        """Yield the pieces of an image that a task on `node_id` needs. Raises PermissionDenied if no such task needs
+        it, and NotFound if none of the likely nodes provides it."""
         nodes = await self._controller.read(lambda view: holders(view, reference, node_id))
         async with self._turns:
             for holder in nodes:
@@ -100,12 +99,12 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
 
 
 def _coming(view: View, node_id: str) -> list[Task]:
-    """Tasks that will have successors on the node, since their volumes are on the way there."""
+    """Return the tasks whose successors will run on this node, because their volumes are moving to it."""
     moving = [v for v in view.volumes() if v.move is not None and v.move.to == node_id]
     return [task for volume in moving for task in users(view, volume.spec.name, volume.node_id)]
 
 
 def images_of(task: Task) -> list[str]:
-    """The images that a task needs: its own, and those that it mounts."""
+    """Return the images that a task needs: its own, and those that it mounts."""
     container = task.spec.container
     return [container.image, *(mount.source for mount in container.mounts if mount.type == "image")]

@@ -1,8 +1,7 @@
-"""Machines whose agents are silent: as long as one answers, its containers may run on, and so do their connections.
+"""Probes the machines of nodes that are down, to learn whether their containers may still be running.
 
-A node whose agent is not heard is DOWN, and its tasks are started elsewhere. To clients its containers are lost only
-when the machine is: until then nobody resets what is open to them (`NodeStatus.answers`, `Member.lost`).
-"""
+A node whose agent misses its heartbeats is DOWN, and its tasks are rescheduled. Open connections to its containers are
+reset only once the machine itself stops answering (`NodeStatus.answers`, `Member.lost`)."""
 
 from __future__ import annotations
 
@@ -18,25 +17,25 @@ from pyswarm.errors import Conflict, Unavailable
 from pyswarm.objects import Node, NodeState
 
 PERIOD = 2.0
-"""Seconds between two looks at such machines."""
+"""Seconds between probes."""
 SILENCES = 2
-"""Looks without an answer, one after the other, that count as the machine's end."""
+"""The number of consecutive unanswered probes after which a machine counts as lost."""
 Answering = Callable[[Collection[str]], Awaitable[Collection[str]]]
-"""Which of some machines (IP addresses) answer."""
+"""Takes IP addresses, and returns those whose machines answer."""
 
 
 class SilentMachines:
-    """Looks at the machines of nodes that are down, for as long as they answer."""
+    """Probes the machines of nodes that are down, for as long as they answer."""
 
     def __init__(self, controller: Controller, answering: Answering) -> None:
         self._controller = controller
         self._answering = answering
         self._silences: dict[str, int] = {}
-        """By the node's id: how often in a row its machine has not answered."""
+        """The number of consecutive unanswered probes, by node id."""
         self._some = asyncio.Event()
 
     async def run(self) -> None:
-        """For as long as this manager leads."""
+        """Probe machines until cancelled, which happens when this manager loses leadership."""
         self._controller.observe(self._observe)
         self._follow(await self._controller.read(lambda view: list(view.nodes())))
         while True:
@@ -61,11 +60,11 @@ class SilentMachines:
         for id, address in addresses.items():
             self._silences[id] = 0 if address in there else self._silences[id] + 1
             if self._silences[id] >= SILENCES:
-                with suppress(Conflict, Unavailable):  # the next look does it
+                with suppress(Conflict, Unavailable):  # the next probe retries
                     await self._controller.submit(lambda tx, id=id: _gone(tx, id))
 
     def _addresses(self, view: View) -> dict[str, str]:
-        """Of the machines to look at. The others are not followed any more."""
+        """Return the addresses of the machines to probe by node id, and stop tracking all other nodes."""
         nodes = [node for id in self._silences if (node := view.get(Node, id)) is not None and _watched(node)]
         self._silences = {node.id: self._silences[node.id] for node in nodes}
         if not nodes:

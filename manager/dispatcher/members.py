@@ -1,9 +1,7 @@
-"""Who is on a network, and under which names; and where connections to a published port may go.
+"""Computes each network's members and their DNS names, and the targets of published ports.
 
-Order of things: a task is a healthy member from RUNNING on (the agent reports RUNNING only once its health
-check passed) until something other than running is wanted of it, or its node is down: it is out of DNS and of
-every virtual IP before it gets its stop signal.
-"""
+A task is a healthy member from RUNNING, which its agent reports only after the health check has passed, until it is
+told to stop or its node is down. It is removed from DNS and from every VIP before it gets its stop signal."""
 
 from __future__ import annotations
 
@@ -48,14 +46,14 @@ def _bare(cidr: str) -> str:
 
 
 def _by_family(cidrs: Iterable[str]) -> tuple[str, str]:
-    """The first address, and the first IPv6 one besides: ("", "") of none. IPv4 comes first where there is one."""
+    """Return the first address (IPv4 if there is one) and an additional IPv6 address. Missing addresses are ""."""
     found = sorted(map(_bare, cidrs), key=lambda address: ":" in address)
     six = next((address for address in found[1:] if ":" in address), "")
     return (found[0], six if ":" not in found[0] else "") if found else ("", "")
 
 
 def member_of(view: View, task: Task, network_id: str) -> Member | None:
-    """The task's entry in the table of the network, or None when it is not to be in it."""
+    """Return the task's entry in the network's table, or None if it has none."""
     if not holds_resources(task):
         return None
     attachment = next((a for a in task.networks if a.network_id == network_id), None)
@@ -82,9 +80,8 @@ def member_of(view: View, task: Task, network_id: str) -> Member | None:
 
 
 def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tuple[str, ...]:
-    """Names for this one address: the task's, its slot's, the host name of its container and the first
-    characters of its id. What is a name of its service is the service's alone; a task without a service has
-    the aliases itself."""
+    """Return the DNS names of this one task: its task name, slot name, host name and short id. Names of its service are
+    left to the service. A task without a service also gets its aliases."""
     names: dict[str, None] = {}
     if task.service_name:
         names[task.name] = None
@@ -101,7 +98,7 @@ def _member_names(task: Task, node: Node, attachment: NetworkAttachment) -> tupl
 
 
 def _hostname(task: Task, node: Node) -> str:
-    """The container's own host name, its template carried out; "" when that fails (the agent says why)."""
+    """Return the container's host name with its template expanded, or "" if that fails. The agent reports the error."""
     text = task.spec.container.hostname
     if "{{" not in text:
         return text
@@ -112,7 +109,7 @@ def _hostname(task: Task, node: Node) -> str:
 
 
 def service_entries(view: View, network: Network) -> tuple[ServiceEntry, ...]:
-    """The services on the network, by name."""
+    """Return the entries of the services on the network, sorted by name."""
     services = {service.id: service for service in view.services_on_network(network.id)}
     if network.spec.ingress:
         services.update((s.id, s) for s in view.services() if _vips_on(s, network.id)[0])
@@ -149,18 +146,18 @@ def _service_entry(service: Service, network: Network) -> ServiceEntry | None:
 
 
 def serves_ingress(view: View, node: Node | None) -> bool:
-    """Whether the node answers on ingress ports."""
+    """Return whether the node accepts connections on ingress ports."""
     return node is not None and node_matches(view.settings.ingress_node_selector, node)
 
 
 def ingress_network(view: View) -> Network | None:
-    """The network that carries ingress ports."""
+    """Return the network that carries the routing mesh."""
     found = [network for network in view.networks() if network.spec.ingress and network.pools]
     return min(found, key=lambda network: (network.meta.created_at, network.id), default=None)
 
 
 def ingress_target(view: View, task: Task, network_id: str) -> IngressTarget | None:
-    """Where connections to the task's service may go, if they may go to this task."""
+    """Return the task as a target of its service's ingress ports, or None if it may not get connections."""
     member = member_of(view, task, network_id)
     if member is None or not member.healthy:
         return None
@@ -173,5 +170,5 @@ def ingress_target(view: View, task: Task, network_id: str) -> IngressTarget | N
 
 
 def node_addresses(view: View) -> tuple[str, ...]:
-    """The VXLAN endpoints of all nodes, any of which may let in a connection."""
+    """Return the VXLAN endpoints of all nodes, since any node may accept an ingress connection."""
     return tuple(sorted({node.data_path_addr for node in view.nodes() if node.data_path_addr}))

@@ -1,4 +1,4 @@
-"""What is written down of nodes and their tasks when agents call, or do not."""
+"""The changes to node and task records that follow from agents' registrations, reports and missed heartbeats."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def redescribe(tx: Transaction, description: NodeDescription, peer: Peer) -> Non
 
 
 def _manager_status(node: Node, request: SessionRequest) -> ManagerStatus | None:
-    """With the addresses that a manager's agent tells."""
+    """Return the node's manager status, with the addresses that a manager's agent has reported."""
     if node.spec.role != "manager" or not request.api_addr:
         return node.manager_status
     return replace(node.manager_status or ManagerStatus(), addr=request.join_addr, api=request.api_addr)
@@ -78,8 +78,8 @@ def mark_restarting(tx: Transaction, node_id: str) -> None:
 
 
 def still_down(tx: Transaction, left_out: float) -> None:
-    """The clock was set forward by so many seconds, in which nodes were not down: a node that is cut off counts for
-    itself (`node_agent.fence`), and has to have ended its tasks before others start from its volumes' copies."""
+    """Correct the down times of nodes after the clock was set forward by `left_out` seconds. A partitioned node keeps
+    its own time (`node_agent.fence`), and must have stopped its tasks before their volumes fail over."""
     for node in list(tx.view.nodes()):
         if node.status.state == NodeState.DOWN:
             tx.put(replace(node, status=replace(node.status, since=node.status.since + left_out)))
@@ -107,8 +107,8 @@ def report(tx: Transaction, updates: Iterable[TaskStatusUpdate], peer: Peer) -> 
 
 
 def merged(old: TaskStatus, new: TaskStatus) -> TaskStatus:
-    """An agent's report on top of what is known: the observed state only moves forward, and a task that
-    has ended keeps the way it ended (but may still go on to REMOVE or ORPHANED)."""
+    """Merge an agent's report into the stored status. The observed state only moves forward, and an exited task keeps
+    its final status, except that it may still become REMOVE or ORPHANED."""
     if new.state < old.state:
         return old
     if TaskState.RUNNING < old.state < TaskState.REMOVE and new.state < TaskState.REMOVE:

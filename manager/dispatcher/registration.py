@@ -1,4 +1,4 @@
-"""What a manager believes of what a node says: of itself when it registers, and of its tasks. Pure."""
+"""Validates what a node reports about itself and its tasks. Pure."""
 
 from __future__ import annotations
 
@@ -14,20 +14,20 @@ from pyswarm.transport import wire
 from pyswarm.transport.wire import to_bytes
 
 MAX_BYTES = 256 * 1024
-"""Of a whole registration; a node with labels, plugins and two roots has a few thousand."""
+"""The size limit of a registration. A node with labels, plugins and two root certificates needs a few KiB."""
 MAX_NAME = 255
 MAX_IMAGE_VOLUMES = 32
 MAX_AMOUNT = 2**62
-"""Of a resource."""
+"""The largest amount of a resource that a node may report."""
 MAX_WORDS = 8192
-"""Characters of a task's message or error that are kept."""
+"""The length, in characters, to which a task's message and error are cut."""
 
 _WIREGUARD_KEY = re.compile(r"[A-Za-z0-9+/]{43}=")
 
 
 def check(request: SessionRequest) -> None:
-    """Raises Invalid with all that cannot be: addresses that are none would break the networks of other nodes, and
-    control characters the terminals of people."""
+    """Raise Invalid with every problem in a registration. An invalid address would break other nodes' networks, and
+    control characters would reach users' terminals."""
     said = request.description
     problems = [
         *(_address("addr", request.addr)),
@@ -96,7 +96,8 @@ def _storable(reason: Reason) -> bool:
 
 
 def believed(status: TaskStatus) -> TaskStatus:
-    """What an agent reports of its task, of a size that the store can keep. Raises Invalid for times that are none."""
+    """Return an agent's task status, cut to a size that the store can keep. Raises Invalid for a time that is not
+    finite."""
     times = (status.timestamp, status.started_at, status.finished_at, status.running_since)
     if not all(map(math.isfinite, times)):
         raise Invalid("a task's status carries a time that is none")

@@ -1,10 +1,8 @@
-"""The managers' side of the agents: sessions and liveness, assignments out, status in.
+"""The Dispatcher service: agents' sessions and liveness, assignments to them, and status reports from them.
 
-Heartbeats stay in memory; only a change of a node's state is written. A node is DOWN when no heartbeat came
-for `heartbeat_grace` periods. The time that this process itself was held up (SIGSTOP, a machine under full
-load) is not counted against the nodes: nobody could have been heard. Nor is an agent's silence its machine's: as long
-as the kernel there answers, it is busy, and has more time.
-"""
+Heartbeats are kept in memory; only a change of a node's state is stored. A node is DOWN after `heartbeat_grace` periods
+without a heartbeat. Time during which this process was stalled (by SIGSTOP or an overloaded machine) does not count
+against the nodes. A node also gets more time while its kernel still answers, because its agent may just be busy."""
 
 from __future__ import annotations
 
@@ -61,44 +59,42 @@ from pyswarm.transport.rpc import Peer
 log = logging.getLogger(__name__)
 
 SHORTEST_LOOK, LONGEST_LOOK = 0.05, 1.0
-"""Seconds between two looks at the heartbeats: until the next one could be overdue, within these bounds. The only
-node's are looked at as rarely as they come."""
+"""The bounds, in seconds, on the time between two heartbeat checks. Within them, a check runs when the next heartbeat
+could be overdue. A single-node cluster is checked only as often as its node sends heartbeats."""
 OVERSLEPT = 0.1
-"""Seconds that a look may come late before the delay counts as this process's own."""
+"""Seconds by which a check may be late before this process counts as having been stalled."""
 NEW_LEADER_GRACE = 2.0
-"""How many times the usual grace a node has to report to a manager that has just taken the lead."""
+"""The multiple of the usual grace period within which a node must register with a new leader."""
 RESTART_GRACE = 15.0
-"""Seconds more for an agent whose connection ended, or whose machine answers where it does not: a machine that tells so
-is alive, and its supervisor brings the agent back, which takes over its containers. A machine that is gone says
-nothing."""
+"""Additional seconds for an agent whose connection was closed, or whose machine still answers. Both show that the
+machine is alive, so its supervisor will restart the agent, which adopts the containers."""
 ANNOUNCED_RESTART_GRACE = 180.0
 """Seconds for which a node stays Ready after its agent announced a restart, as long as its machine answers. This covers
 a slow machine, and an upgrade that fails and is rolled back."""
 BEATS = 100
-"""Heartbeats a second that a manager asks for at most: with more nodes the period grows with their number, so
-that a thousand nodes beat every 10 seconds."""
+"""The most heartbeats per second that a manager asks for. With more nodes the period grows, so that a thousand nodes
+each send one every 10 seconds."""
 LONE_PERIOD = 10.0
-"""Seconds, at least, between heartbeats of the only node of a cluster: were it lost, there is no other to move its
-tasks to."""
+"""The least number of seconds between heartbeats in a single-node cluster, which has nowhere to fail over to."""
 QUEUE = 1_000
-"""Deltas held for a node before its stream is cut, so that it starts again with a complete set."""
+"""The most deltas buffered for a node. Beyond that its stream is closed, and it starts again with a complete set."""
 
 
 @dataclass(slots=True, eq=False)
 class Session:
-    """One agent's registration. A newer one of the same node ends it."""
+    """One agent's registration. A newer registration of the same node ends it."""
 
     id: str
     node_id: str
     addr: str
     last_beat: float
-    """Monotonic seconds."""
+    """The monotonic time of the last heartbeat."""
     answered: float = 0.0
-    """When its machine last answered in its stead; monotonic seconds."""
+    """The monotonic time at which its machine last answered a probe."""
     cut: bool = False
     """Whether the agent's end of the connection was closed."""
     period: float = 0.0
-    """Seconds between heartbeats, as the agent was last told."""
+    """The heartbeat period, in seconds, that the agent was last given."""
     messages: asyncio.Queue[SessionMessage | None] = field(
         default_factory=asyncio.Queue[SessionMessage | None]
     )
@@ -111,14 +107,15 @@ class Session:
 
 
 def cut_off(queue: asyncio.Queue[Assignments | None]) -> None:
-    """End a stream at once, full or not: what was not taken is of no use to an agent that begins anew."""
+    """End a stream immediately, even if its queue is full. The queued deltas are useless to an agent that starts
+    over."""
     while not queue.empty():
         queue.get_nowait()
     queue.put_nowait(None)
 
 
 class Dispatcher:
-    """The handler of the Dispatcher service on the leading manager."""
+    """Implements the Dispatcher service on the leader."""
 
     def __init__(
         self,
@@ -132,8 +129,8 @@ class Dispatcher:
         answering: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None,
         docker_socket: Path | None = None,
     ) -> None:
-        """`answering` says which of some machines (IP addresses) answer still, whatever their agents do.
-        `docker_socket` is this manager's own for Docker's clients."""
+        """`answering` returns which of the given IP addresses still answer, whatever their agents do. `docker_socket`
+        is this manager's Engine API socket."""
         self._controller = controller
         self._tracker = tracker
         self._broker = broker
@@ -146,13 +143,13 @@ class Dispatcher:
         self._docker_socket = DockerSocket(controller, docker_socket)
         self._sessions: dict[str, Session] = {}
         self._streams: dict[str, asyncio.Queue[Assignments | None]] = {}
-        """Of each node, the stream that its assignments go to: the last one opened."""
+        """Each node's current assignment stream, which is the one that it opened last."""
         self._unheard: dict[str, float] = {}
-        """Nodes believed READY that have not reported to this leader yet: monotonic deadline."""
+        """The monotonic deadlines of nodes that are READY but have no session with this leader."""
         self._takeover_ends = 0.0
         """Until when such a node is waited for if its machine answers; monotonic seconds."""
         self.stats: dict[str, ContainerStats] = {}
-        """The last figures of each running task."""
+        """The latest stats of each running task."""
         self.figures = Figures(clock)
         self._draining = ConnectionDraining()
         controller.observe(self._observe)
@@ -167,12 +164,12 @@ class Dispatcher:
     # ------------------------------------------------------------------------------ sessions
 
     def _spec(self) -> ClusterSpec:
-        """The cluster's settings; a change that is about to be committed may show already."""
+        """Return the cluster's settings, possibly including a change that is about to be committed."""
         return self._controller.state.view.settings
 
     async def session(self, request: SessionRequest, peer: Peer) -> AsyncIterator[SessionMessage]:
-        """Register the node; yields the session, then every change of the node or the managers. Raises Invalid for
-        a description that cannot be believed."""
+        """Register the node. Yields the session, then every change to the node or the managers. Raises Invalid for an
+        invalid description."""
         registration.check(request)
         session = Session(self._ids.new_id(), peer.node_id, request.addr, self._clock.monotonic())
         self._drop(peer.node_id)
@@ -192,7 +189,7 @@ class Dispatcher:
             session.end()
 
     def _drop(self, node_id: str) -> None:
-        """End the node's session, and expect nothing of it any more."""
+        """End the node's session and stop expecting its heartbeats."""
         self._unheard.pop(node_id, None)
         if session := self._sessions.pop(node_id, None):
             session.end()
@@ -209,22 +206,23 @@ class Dispatcher:
         )
 
     def _trust(self) -> str:
-        """The roots that nodes are to trust; a change that is about to be committed may show already."""
+        """Return the root certificates that nodes must trust, possibly including a change that is about to be
+        committed."""
         cluster = self._controller.state.view.cluster
         return trust_of(cluster.root_ca) if cluster is not None else ""
 
     def _period(self) -> float:
-        """Seconds between a node's heartbeats, with as many nodes as there are."""
+        """Return the heartbeat period in seconds for the current number of nodes."""
         period = self._spec().heartbeat_period
         return max(period, LONE_PERIOD if self._alone() else len(self._sessions) / BEATS)
 
     def _alone(self) -> bool:
-        """Whether the cluster has one node only."""
+        """Return whether the cluster has only one node."""
         return len(self._sessions) == 1 and len(list(islice(self._controller.state.view.nodes(), 2))) == 1
 
     def _announced(self, session: Session) -> float:
-        """The period to tell the agent now, which follows it once it has beaten: until then nothing sooner is to be
-        expected than what it was told before."""
+        """Return the heartbeat period to send to the agent. The agent adopts it after its next heartbeat, so until then
+        the longer of the old and new periods applies."""
         period = self._period()
         session.period = max(session.period, period)
         return period
@@ -244,7 +242,8 @@ class Dispatcher:
         return HeartbeatResponse(period=session.period, now=self._clock.now())
 
     async def leave(self, request: Empty, peer: Peer) -> Empty:
-        """The node has left the cluster, or its machine goes off: its containers have ended, and it is Down at once."""
+        """Mark the node Down immediately, because it has left the cluster or is powering off and has stopped its
+        containers."""
         self._drop(peer.node_id)
         await self._controller.submit(lambda tx: mark_left(tx, peer.node_id))
         log.info("node %s has left", peer.node_id)
@@ -253,7 +252,7 @@ class Dispatcher:
     # ------------------------------------------------------------------------------ liveness
 
     async def watch_heartbeats(self) -> None:
-        """Declare nodes DOWN that are not heard; runs for as long as this manager leads."""
+        """Mark nodes DOWN that miss their heartbeats. Runs for as long as this manager is the leader."""
         await self._controller.read(self._expect_all)
         while True:
             looked = self._clock.monotonic()
@@ -261,7 +260,7 @@ class Dispatcher:
             await asyncio.sleep(pause)
             now = self._clock.monotonic()
             late = now - looked - pause
-            # And a period more: what nodes sent meanwhile lies unread, and the look came when they were due.
+            # Add one period: heartbeats sent during the stall are still unread, and this check came when they were due.
             self._forgive(late + self._spec().heartbeat_period if late > OVERSLEPT else 0.0)
             silent = self._silent(now)
             await self._declare(silent, await self._answer_still(silent))
@@ -274,7 +273,7 @@ class Dispatcher:
         return min(max(first - now, SHORTEST_LOOK), longest)
 
     def _rhythm(self) -> tuple[float, float]:
-        """Seconds between heartbeats, and how many periods of silence are forgiven."""
+        """Return the heartbeat period in seconds, and the number of periods that a node may miss."""
         return self._period(), self._spec().heartbeat_grace
 
     def _expect_all(self, view: View) -> None:
@@ -287,7 +286,7 @@ class Dispatcher:
         self._takeover_ends = deadline + RESTART_GRACE
 
     def _forgive(self, lost: float) -> None:
-        """This process was held up for `lost` seconds: nobody's silence in them counts."""
+        """Extend all deadlines by the `lost` seconds for which this process was stalled."""
         if lost > 0:
             for session in self._sessions.values():
                 session.last_beat += lost
@@ -302,7 +301,7 @@ class Dispatcher:
         return now > _deadline(session, *self._rhythm())
 
     async def _answer_still(self, silent: Sequence[str]) -> Collection[str]:
-        """Those of the silent nodes whose machines answer: these have more time."""
+        """Return those of the silent nodes whose machines still answer, and give them more time."""
         if self._answering is None or not silent:
             return ()
         addresses = {node_id: self._address(node_id) for node_id in silent}
@@ -314,7 +313,7 @@ class Dispatcher:
         return found
 
     def _address(self, node_id: str) -> str:
-        """Of a machine, as its agent has told this manager or a former one."""
+        """Return the node's address, as its agent reported it to this or a previous leader."""
         if session := self._sessions.get(node_id):
             return session.addr
         node = self._controller.state.view.get(Node, node_id)
@@ -332,7 +331,7 @@ class Dispatcher:
         for node_id in node_ids:
             session = self._sessions.get(node_id)
             if session is not None and not self._overdue(session, self._clock.monotonic()):
-                continue  # it has come back while another node's end was being written
+                continue  # it reconnected while another node was being marked down
             self._drop(node_id)
             if node_id in answering and self._agent_expected(node_id, registered=session is not None):
                 self._unheard[node_id] = self._clock.monotonic() + self._spec().heartbeat_period
@@ -350,7 +349,7 @@ class Dispatcher:
     # ------------------------------------------------------------------------------ assignments
 
     async def watch_assignments(self, request: AssignmentsRequest, peer: Peer) -> AsyncIterator[Assignments]:
-        """First everything the node is to hold, then what changes."""
+        """Yield the node's complete assignments, then each change to them."""
         session = self._session(request.session_id, peer)
         deltas: asyncio.Queue[Assignments | None] = asyncio.Queue(QUEUE)
 
@@ -373,7 +372,7 @@ class Dispatcher:
                 self._tracker.close(peer.node_id)
 
     def _opened(self, assignments: Assignments) -> Assignments:
-        """With the payloads of secrets in clear, for the node that may read them."""
+        """Return the assignments with their secrets decrypted, for the node that may read them."""
         if not assignments.secrets:
             return assignments
         secrets = [
@@ -392,7 +391,7 @@ class Dispatcher:
                 self._node_changed(changed)
                 managers |= _api(changed.before) != _api(changed.after)
             elif isinstance(changed.obj, Cluster):
-                managers |= _told_all(changed.before) != _told_all(changed.after)
+                managers |= _sent_to_all(changed.before) != _sent_to_all(changed.after)
             elif isinstance(changed.before, Task) and (
                 not isinstance(changed.after, Task) or changed.after.status.state > TaskState.RUNNING
             ):
@@ -402,7 +401,7 @@ class Dispatcher:
             self._tell_all()
 
     def _tell_all(self) -> None:
-        """Every agent keeps the list of managers, for the day when its own is gone, and the roots to trust."""
+        """Send every agent the current list of managers, for failover, and the root certificates to trust."""
         for session in self._sessions.values():
             node = self._controller.state.view.get(Node, session.node_id)
             if node is not None:
@@ -436,7 +435,7 @@ class Dispatcher:
     # ------------------------------------------------------------------------------ status
 
     async def update_status(self, request: UpdateStatusRequest, peer: Peer) -> Empty:
-        """Take over a batch of reports; answered once they are committed."""
+        """Store a batch of status reports. Returns once they are committed."""
         self._session(request.session_id, peer).last_beat = self._clock.monotonic()
         if request.applied:
             for node_id, released in self._draining.applied(peer.node_id, request.applied).items():
@@ -474,7 +473,7 @@ class Dispatcher:
                 yield message
 
     async def fetch_image(self, request: FetchImageRequest, peer: Peer) -> AsyncIterator[ImagePiece]:
-        """A copy of an image that a task of the node needs, from a node that has it."""
+        """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
         async with contextlib.aclosing(self._relay.copy(request.reference, peer.node_id)) as pieces:
             async for piece in pieces:
@@ -483,21 +482,21 @@ class Dispatcher:
     async def docker_socket(
         self, pieces: AsyncIterator[SocketPiece], peer: Peer
     ) -> AsyncIterator[SocketPiece]:
-        """A connection of a container there to Docker's socket."""
+        """Relay a connection from one of the node's containers to the Docker socket."""
         async with contextlib.aclosing(self._docker_socket.serve(peer.node_id, pieces)) as answers:
             async for piece in answers:
                 yield piece
 
 
 def _deadline(session: Session, period: float, grace: float) -> float:
-    """When a session's node is down unless it is heard before, with heartbeats every `period` seconds."""
+    """Return when the session's node is down unless it sends a heartbeat, given one every `period` seconds."""
     due = session.last_beat + max(session.period, period) * grace
     last = due + RESTART_GRACE
     return last if session.cut else min(max(due, session.answered + period), last)
 
 
 def _tells(before: Node, after: Node) -> bool:
-    """Whether a change is one that the node's agent is told of."""
+    """Return whether the node's agent must be notified of this change to its record."""
     former, now = before.manager_status, after.manager_status
     wanted = before.certificate_wanted != after.certificate_wanted
     wanted |= before.certificate_serial != after.certificate_serial
@@ -505,10 +504,10 @@ def _tells(before: Node, after: Node) -> bool:
 
 
 def _api(obj: object) -> str:
-    """A manager's API address; "" for other nodes and none."""
+    """Return a manager's API address, or "" for any other object."""
     return obj.manager_status.api if isinstance(obj, Node) and obj.manager_status is not None else ""
 
 
-def _told_all(obj: object) -> tuple[str, int]:
-    """What every node follows of the cluster's record: the roots to trust, and the port of the networks."""
+def _sent_to_all(obj: object) -> tuple[str, int]:
+    """Return the parts of the cluster record that every node needs: the trusted roots and the data path port."""
     return (trust_of(obj.root_ca), obj.spec.data_path_port) if isinstance(obj, Cluster) else ("", 0)

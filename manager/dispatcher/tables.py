@@ -1,7 +1,6 @@
-"""The tables of networks and of the ingress ports, kept up to date change by change.
+"""Maintains the network tables and the ingress table incrementally.
 
-They are made once and shared by all nodes as the same object, so that a sender can encode each of them once.
-"""
+Each table is built once and shared by all nodes as the same object, so that the sender can encode it once."""
 
 from __future__ import annotations
 
@@ -35,13 +34,13 @@ from pyswarm.specs import PortConfig
 
 
 class MemberTable:
-    """The table of one network, kept member by member. Whenever it becomes another one its `number` goes up
-    by one, and `change` says how the present one came from the one before."""
+    """One network's table, updated member by member. Each change increases `number` by one, and `change` describes the
+    difference from the previous version."""
 
     def __init__(self, view: View, network: Network) -> None:
         self.number = 0
         self.change: NetworkChange | None = None
-        """None when the network itself became another: whoever knows the former table needs the whole."""
+        """None if the network itself changed, in which case nodes need the whole table."""
         self._network = network
         self._members: dict[str, Member] = {}
         self._services: dict[str, ServiceEntry] = {}
@@ -52,13 +51,13 @@ class MemberTable:
         self.number = 0
 
     def tasks(self, view: View) -> list[str]:
-        """Ids of the tasks that are, or may become, members."""
+        """Return the ids of the tasks that are members or may become members."""
         there = {task.id: None for task in view.tasks_of_network(self._network.id)}
         return list({**there, **dict.fromkeys(self._members)})
 
     def renew(self, view: View, network: Network, task_ids: Iterable[str], *, stale: bool) -> bool:
-        """Take over what the view says of these tasks, and with `stale` of the network and the services on
-        it, too; returns whether that changed anything."""
+        """Read these tasks from the view and, with `stale`, the network and its services too. Returns whether the table
+        changed."""
         members, removed = self._renew_members(view, task_ids)
         services, removed_services, node_addrs, same = (), (), None, True
         if stale:
@@ -117,7 +116,8 @@ class MemberTable:
         return addresses
 
     def _renew_tunnel_ends(self, view: View) -> tuple[TunnelEnd, ...] | None:
-        """Of the nodes with members, and on the ingress network of all: each may let in a connection."""
+        """Update the tunnel endpoints: those of nodes with members, or of all nodes on the ingress network, since any
+        node may accept a connection."""
         if not self._network.spec.encrypted:
             return None
         if self._network.spec.ingress:
@@ -136,7 +136,7 @@ class MemberTable:
 
     @property
     def value(self) -> NetworkTable:
-        """The whole table; the same object as long as it is the same table."""
+        """Return the whole table. It is the same object until the table changes."""
         if self._value is None:
             self._value = NetworkTable(
                 network=self._network,
@@ -149,19 +149,19 @@ class MemberTable:
 
 
 def _same_network(one: Network, other: Network) -> bool:
-    """Whether an agent would do the same for both: the network's version does not matter to it."""
+    """Return whether two versions of a network are the same to an agent, which ignores the record's version."""
     return one.spec == other.spec and one.pools == other.pools and one.vni == other.vni
 
 
 class _Targets:
-    """The tasks behind one service's ports on the routing mesh, kept task by task."""
+    """The tasks behind one service's ingress ports, updated task by task."""
 
     def __init__(self) -> None:
         self._targets: dict[str, IngressTarget] = {}
         self._order: list[str] = []
 
     def update(self, task_id: str, target: IngressTarget | None) -> bool:
-        """Put the task's target, or take it out; returns whether that changed anything."""
+        """Set or remove the task's target. Returns whether anything changed."""
         before = self._targets.get(task_id)
         if target == before:
             return False
@@ -179,7 +179,7 @@ class _Targets:
 
 
 class IngressTable:
-    """The table of ingress ports, kept service by service and task by task, with a number as `MemberTable` has."""
+    """The table of ingress ports, updated per service and task. It has a version number, like `MemberTable`."""
 
     def __init__(self, view: View) -> None:
         network = ingress_network(view)
@@ -194,8 +194,7 @@ class IngressTable:
                 self._update(view, service.id, [task.id for task in view.tasks_of_service(service.id)])
 
     def renew(self, view: View, services: Mapping[str, Iterable[str]]) -> bool:
-        """Take over what the view says of these services and of these of their tasks; returns whether that
-        changed anything."""
+        """Read these services, and the given tasks of each, from the view. Returns whether the table changed."""
         changed = [id for id, task_ids in sorted(services.items()) if self._update(view, id, task_ids)]
         if not changed:
             return False
@@ -205,8 +204,7 @@ class IngressTable:
         return True
 
     def replace(self, other: IngressTable) -> None:
-        """Become a table that was made anew; where it says something else, nobody who knows this one can be
-        told a change."""
+        """Take over the content of a rebuilt table. If it differs, nodes need the whole table instead of a change."""
         same = other.value == self.value and other.network_id == self.network_id
         number = self.number if same else self.number + 2
         vars(self).update(vars(other))
@@ -237,12 +235,12 @@ class IngressTable:
         return True
 
     def __bool__(self) -> bool:
-        """Whether there is any port."""
+        """Return whether there is any ingress port."""
         return bool(self._ports)
 
     @property
     def value(self) -> tuple[IngressPort, ...]:
-        """The whole table; the same object as long as it is the same table."""
+        """Return the whole table. It is the same object until the table changes."""
         if self._value is None:
             every = (port for ports in self._ports.values() for port in ports)
             self._value = tuple(sorted(every, key=ingress_order))
@@ -250,13 +248,13 @@ class IngressTable:
 
 
 def _mesh_ports(service: Service) -> tuple[PortConfig, ...]:
-    """The service's ports on the routing mesh."""
+    """Return the service's ports on the routing mesh."""
     ports = service.endpoint.ports if service.endpoint is not None else ()
     return tuple(port for port in ports if port.publish_mode == "ingress" and port.published_port)
 
 
 class Tables:
-    """All tables, made when first asked for and kept from then on."""
+    """All tables. Each is built on first use and then kept up to date."""
 
     def __init__(self, view: View) -> None:
         self.networks: dict[str, MemberTable] = {}

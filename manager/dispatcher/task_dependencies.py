@@ -1,4 +1,4 @@
-"""What the tasks of a node need of the cluster: secrets, configs, volumes and networks."""
+"""Collects what a node's tasks depend on: secrets, configs, volumes and networks."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ from pyswarm.status.tasks import holds_resources
 
 
 def told(task: Task) -> bool:
-    """Whether the task's node is told of it: from ASSIGNED on until its record is deleted."""
+    """Return whether the task is sent to its node, which it is from ASSIGNED until its record is deleted."""
     return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
 
 
 @dataclass(slots=True)
 class Needs:
-    """What the live tasks of a node need."""
+    """The secrets, configs, volumes and networks that a node's live tasks need."""
 
     secrets: dict[str, Secret] = field(default_factory=dict[str, Secret])
     configs: dict[str, Config] = field(default_factory=dict[str, Config])

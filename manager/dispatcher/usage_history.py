@@ -15,7 +15,7 @@ from pyswarm.objects import ContainerStats, Node, Task
 
 MINUTE = 60.0
 HOUR = 60
-"""Minutes that are remembered."""
+"""The number of minutes of history that is kept."""
 STALE = 30.0
 """Seconds without a report after which a machine's usage is unknown."""
 
@@ -55,10 +55,10 @@ class Figures:
         """The time and content of each machine's last report."""
         self._machine_pasts: dict[str, _Past] = {}
         self._next = 0.0
-        """When the minute that is going on ends."""
+        """When the current minute ends."""
 
     def take(self, task: Task, before: ContainerStats | None, now: ContainerStats) -> None:
-        """A task's new figures, and those before them."""
+        """Record a task's new stats, given its previous ones."""
         self._end_minute()
         seconds = now.timestamp - before.timestamp if before is not None else 0.0
         used = max(0, now.cpu_nanos - before.cpu_nanos) if before is not None else 0
@@ -102,7 +102,7 @@ class Figures:
         self._next = now + MINUTE
 
     def _sums(self) -> tuple[Mapping[str, tuple[float, int]], Mapping[str, tuple[float, int]]]:
-        """CPU and memory by service and by node."""
+        """Return the CPU and memory totals by service and by node."""
         services: dict[str, tuple[float, int]] = {}
         nodes: dict[str, tuple[float, int]] = {}
         for use in self._tasks.values():
@@ -112,7 +112,8 @@ class Figures:
         return services, nodes
 
     def now(self, of_tasks: Collection[str] = (), *, past: bool = False) -> FiguresResponse:
-        """What is used now; with the `past` hour, and for every task of the services `of_tasks`."""
+        """Return the current usage. `past` adds the last hour, and `of_tasks` names services whose tasks are listed
+        individually."""
         services, nodes = self._sums()
         wanted = frozenset(of_tasks)
         return FiguresResponse(

@@ -1,1 +1,2 @@
-"""Placement: filters with reasons, one ranking for scale-up, scale-down, drain and rebalance."""
+"""Task placement: filters that give a reason for each rejected node, and one ranking for scaling, drains and
+rebalancing."""

@@ -1,9 +1,8 @@
-"""Which nodes a task may run on, and for each other node why not.
+"""Filters that decide which nodes a task may run on.
 
-A filter looks at what a task asks for and at one node, and answers with a reason, or None when it has nothing
-against the node. Filters of `STATIC` look at the node's record alone, those of `DYNAMIC` at what is taken on
-it; the first reason counts.
-"""
+A filter takes a task's request and one node, and returns the reason why the node is unsuitable, or None. `STATIC`
+filters read only the node's record; `DYNAMIC` filters also read what its tasks have reserved. The first reason found is
+reported."""
 
 from __future__ import annotations
 
@@ -30,45 +29,45 @@ BUILT_IN_DRIVERS = {
     "Network": frozenset({"", "overlay", "bridge", "host", "none", "null"}),
     "Log": frozenset({"", "none", "json-file", "local", "k8s-file"}),
 }
-"""Drivers that every agent has, whatever it says of its plugins."""
+"""Drivers that every agent has, whichever plugins it reports."""
 
 
 @dataclass(frozen=True, slots=True)
 class WantedDevices:
-    """Some devices of a kind, which tasks share (`gpus`, `reservations.devices`)."""
+    """A request for devices of one kind, which tasks may share (`gpus`, `reservations.devices`)."""
 
     driver: str
     count: int
-    """-1 and 0 are all."""
+    """-1 and 0 mean all devices."""
     ids: tuple[str, ...]
     capabilities: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Static:
-    """The part of a request that only a node's record decides; equal ones share their answers."""
+    """The part of a request that depends only on a node's record. Equal values share cached filter results."""
 
     constraints: tuple[Constraint, ...] = ()
     invalid: str = ""
     """A constraint that could not be parsed: no node meets it."""
     platforms: tuple[tuple[str, str], ...] = ()
-    """(os, architecture), normalised, "" for any; () for any platform."""
+    """Normalized (os, architecture) pairs, where "" matches anything. An empty tuple allows every platform."""
     plugins: tuple[str, ...] = ()
     """`Volume/nfs`, `Log/fluentd`, ..."""
     encrypted: bool = False
-    """On a network whose traffic between nodes is encrypted, in a cluster that has others."""
+    """Whether the task is on an encrypted network in a cluster with several nodes."""
     devices: tuple[str, ...] = ()
-    """Names of devices."""
+    """The names of the devices that the task needs."""
     some_devices: tuple[WantedDevices, ...] = ()
     docker_socket: bool = False
-    """Mounting Docker's socket."""
+    """Whether the task mounts the Docker socket."""
     follows_availability: bool = True
     """Whether a drained or paused node refuses it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What the tasks of one group ask of a node."""
+    """What each task of one group requires of a node."""
 
     service_id: str
     spec_version: int
@@ -81,15 +80,15 @@ class Request:
     volumes: tuple[tuple[str, str], ...] = ()
     """(name, node id) of volumes that are bound to a node."""
     uses: tuple[str, ...] = ()
-    """All volumes by name."""
+    """The names of all volumes that the task mounts."""
     stopping: frozenset[str] = frozenset()
-    """Nodes on which a task still stops whose volume this one is to have."""
+    """Nodes on which a predecessor that uses the same exclusive volume is still stopping."""
     beside: tuple[tuple[str, frozenset[str]], ...] = ()
     """Services whose namespaces the tasks join, each with the nodes on which it runs."""
 
 
 def request_of(task: Task, view: View, homes: Homes | None = None) -> Request:
-    """What `task` asks for. `homes` knows where volumes are, if a plan has decided about some."""
+    """Build the placement request of `task`. Pass `homes` if the current plan has already assigned volumes to nodes."""
     reserved = task.spec.resources.reservations
     return Request(
         service_id=task.service_id,
@@ -164,8 +163,8 @@ def _generic(resources: tuple[GenericResource, ...]) -> tuple[tuple[str, int], .
 
 
 def _stopping(task: Task, view: View) -> frozenset[str]:
-    """Where the task may not start yet, though it was released: its predecessor was on a node that had been lost, and
-    is back. One that is held at READY may be prepared beside it."""
+    """Return the nodes on which a released task may not start yet, because its predecessor is still stopping there
+    after the node returned. A task that is held at READY may be prepared next to its predecessor."""
     service = view.get(Service, task.service_id) if task.desired_state >= TaskState.RUNNING else None
     if service is None or not one_at_a_time(view, service):
         return frozenset()
@@ -191,7 +190,7 @@ def _beside(task: Task, view: View) -> tuple[tuple[str, frozenset[str]], ...]:
 # ------------------------------------------------------------------------------------- by the node's record
 
 _refusal = lru_cache(maxsize=1024)(reason)
-"""`reason`, cached: the same few reasons are given for thousands of nodes."""
+"""A cached `reason`, because the same few reasons are given for thousands of nodes."""
 _NOT_READY = {
     NodeState.UNKNOWN: Code.NODE_NOT_READY,
     NodeState.DOWN: Code.NODE_DOWN,
@@ -201,7 +200,7 @@ _NOT_ACTIVE = {"pause": Code.NODE_PAUSED, "drain": Code.NODE_DRAINED}
 
 
 def ready(static: Static, node: Node) -> Reason | None:
-    """The node takes new tasks: it is READY, active, and has no severe finding."""
+    """Require the node to be READY, active, and free of severe health findings."""
     inactive = _NOT_ACTIVE.get(node.spec.availability) if static.follows_availability else None
     if code := _NOT_READY.get(node.status.state) or inactive:
         return _refusal(code)
@@ -210,7 +209,7 @@ def ready(static: Static, node: Node) -> Reason | None:
 
 
 def constraints(static: Static, node: Node) -> Reason | None:
-    """Every placement constraint holds."""
+    """Require the node to meet every placement constraint."""
     if static.invalid:
         return _refusal(Code.CONSTRAINT_INVALID, detail=static.invalid)
     failed = unmatched(static.constraints, node)
@@ -222,7 +221,7 @@ def constraints(static: Static, node: Node) -> Reason | None:
 
 
 def platform(static: Static, node: Node) -> Reason | None:
-    """One of the image's platforms is the node's. A node that did not say what it is may run anything."""
+    """Require one of the image's platforms to match the node's. A node that reported no platform matches any."""
     if not static.platforms:
         return None
     os = node.description.platform.os.lower()
@@ -235,7 +234,7 @@ def platform(static: Static, node: Node) -> Reason | None:
 
 
 def plugins(static: Static, node: Node) -> Reason | None:
-    """The node has every driver that is asked for. Only kinds of plugin that the node lists are judged."""
+    """Require the node to have every requested driver. Only plugin kinds that the node lists are checked."""
     for plugin in static.plugins:
         kind = plugin.partition("/")[0] + "/"
         known = [p.removesuffix(":latest") for p in node.description.plugins if p.startswith(kind)]
@@ -245,14 +244,14 @@ def plugins(static: Static, node: Node) -> Reason | None:
 
 
 def wireguard(static: Static, node: Node) -> Reason | None:
-    """The node can encrypt what it sends to others."""
+    """Require WireGuard on the node if the task is on an encrypted network."""
     if static.encrypted and not node.description.wireguard_key:
         return _refusal(Code.MISSING_WIREGUARD)
     return None
 
 
 def devices(static: Static, node: Node) -> Reason | None:
-    """The node has the devices that are named, and enough of the kinds that are asked for."""
+    """Require the node to have the named devices, and enough devices of each requested kind."""
     there = node.description.devices
     for name in static.devices:
         if name not in there:
@@ -265,7 +264,7 @@ def devices(static: Static, node: Node) -> Reason | None:
 
 
 def socket(static: Static, node: Node) -> Reason | None:
-    """Somebody answers at Docker's socket there, if the task has it."""
+    """Require the node to provide the Docker socket if the task mounts it."""
     if static.docker_socket and not docker_socket.found_on(node):
         return _refusal(Code.MISSING_DOCKER_SOCKET, label=docker_socket.NODE_LABEL)
     return None
@@ -294,7 +293,7 @@ STATIC: tuple[Callable[[Static, Node], Reason | None], ...] = (
 
 
 def same_for_placement(change: Changed) -> bool:
-    """Whether a node stays as it was in all that decides if a task may be on it."""
+    """Return whether a node's change leaves everything that affects placement as it was."""
     before, after = change.of(Node)
     return (
         before is not None
@@ -308,7 +307,7 @@ def same_for_placement(change: Changed) -> bool:
 
 
 def static_reason(static: Static, node: Node) -> Reason | None:
-    """The first static filter's reason against the node, or None."""
+    """Return the reason from the first static filter that rejects the node, or None."""
     for check in STATIC:
         if found := check(static, node):
             return found
@@ -319,7 +318,7 @@ def static_reason(static: Static, node: Node) -> Reason | None:
 
 
 def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """Volumes that are bound to a node are on this one."""
+    """Require the task's volumes that have a home node to be on this node."""
     del own
     for name, node_id in request.volumes:
         if node_id != node.id:
@@ -333,7 +332,7 @@ def volumes(request: Request, node: Node, load: Load, own: int) -> Reason | None
 
 
 def beside(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """The services whose namespaces the task is to join run here."""
+    """Require the services whose namespaces the task joins to run on this node."""
     del load, own
     for name, nodes in request.beside:
         if node.id not in nodes:
@@ -342,7 +341,7 @@ def beside(request: Request, node: Node, load: Load, own: int) -> Reason | None:
 
 
 def resources(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """What the tasks on the node reserved leaves enough for one more."""
+    """Require enough unreserved resources for one more task."""
     del own
     total = node.description.resources
     if request.nano_cpus and total.nano_cpus - load.nano_cpus < request.nano_cpus:
@@ -356,7 +355,7 @@ def resources(request: Request, node: Node, load: Load, own: int) -> Reason | No
 
 
 def max_replicas(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """Fewer tasks of the service than `max_replicas_per_node` are on the node."""
+    """Require the node to have fewer than `max_replicas_per_node` tasks of the service."""
     del node, load
     if request.max_replicas and own >= request.max_replicas:
         return _refusal(Code.MAX_REPLICAS, limit=request.max_replicas)
@@ -364,7 +363,7 @@ def max_replicas(request: Request, node: Node, load: Load, own: int) -> Reason |
 
 
 def ports(request: Request, node: Node, load: Load, own: int) -> Reason | None:
-    """No task on the node has opened one of the host-mode ports."""
+    """Require the task's host-mode ports to be unused by other tasks on the node."""
     del node, own
     for port, protocol, address in request.ports:
         for (taken, taken_protocol, taken_address), count in load.ports.items():
@@ -381,11 +380,11 @@ DYNAMIC: tuple[Callable[[Request, Node, Load, int], Reason | None], ...] = (
     max_replicas,
     ports,
 )
-"""Each is given what is held on the node, and the number of the service's own tasks there."""
+"""Each filter gets the node's load and the number of the service's own tasks on it."""
 
 
 def dynamic_reason(request: Request, node: Node, usage: Usage) -> Reason | None:
-    """The first dynamic filter's reason, or None."""
+    """Return the reason from the first dynamic filter that rejects the node, or None."""
     load, own = usage.load(node.id), usage.service_counts(request.service_id).get(node.id, 0)
     for check in DYNAMIC:
         if found := check(request, node, load, own):
@@ -394,7 +393,7 @@ def dynamic_reason(request: Request, node: Node, usage: Usage) -> Reason | None:
 
 
 def reason_against(request: Request, node: Node, usage: Usage) -> Reason | None:
-    """Why the node cannot take one more of these tasks, or None."""
+    """Return why the node cannot run one more task of this request, or None."""
     return static_reason(request.static, node) or dynamic_reason(request, node, usage)
 
 
@@ -402,7 +401,7 @@ def reason_against(request: Request, node: Node, usage: Usage) -> Reason | None:
 
 
 def free_generic(node: Node, load: Load, kind: str) -> int:
-    """How many of a generic resource nobody has on the node."""
+    """Return how many units of a generic resource are unclaimed on the node."""
     offered = [r for r in node.description.resources.generic if r.kind == kind]
     names = [r.string_value for r in offered if r.string_value]
     if names:
@@ -411,7 +410,7 @@ def free_generic(node: Node, load: Load, kind: str) -> int:
 
 
 def claim_generic(node: Node, load: Load, wanted: tuple[tuple[str, int], ...]) -> tuple[GenericResource, ...]:
-    """The generic resources that a task gets: names in the node's order, or a count."""
+    """Choose the generic resources for a task: named ones in the node's order, or a count."""
     claimed: list[GenericResource] = []
     for kind, count in wanted:
         names = [
@@ -426,7 +425,7 @@ def claim_generic(node: Node, load: Load, wanted: tuple[tuple[str, int], ...]) -
 
 
 def node_reason(said: Sequence[str], node: Node | None) -> Reason | None:
-    """Why a task with these constraints cannot come to the node now, as far as its record tells."""
+    """Return why a task with these constraints cannot be placed on the node, judging only by the node's record."""
     if node is None:
         return _refusal(Code.NODE_GONE)
     static = Static(parse_all(said))

@@ -1,10 +1,9 @@
-"""The one ranking: where the next task of a service goes, and which of its tasks goes first.
+"""Ranks nodes for placing a service's next task, and tasks for removal.
 
-Spread (the default): the branches of the preference tree are kept even; within a branch nodes on which this
-version of the service failed at least `MAX_FAILURES` times lately come last, then the node with the fewest
-tasks of the service comes first, then the one with the fewest tasks in total. Binpack: the node of which
-most is reserved comes first. Removal is the mirror of placement.
-"""
+Spread, the default, keeps the branches of the preference tree even. Within a branch, nodes on which this version of the
+service recently failed at least `MAX_FAILURES` times come last. Otherwise the node with the fewest tasks of the service
+comes first, then the one with the fewest tasks in total. Binpack prefers the node with the most reservations. Removal
+uses the reverse order."""
 
 from __future__ import annotations
 
@@ -27,23 +26,23 @@ Rank = tuple[float, ...]
 
 
 def branches_of(node: Node, descriptors: Iterable[str]) -> tuple[str, ...]:
-    """The node's place in the preference tree: one label value a level, "" for a label it lacks."""
+    """Return the node's path in the preference tree: one label value per level, or "" for a missing label."""
     values = (label_of(descriptor, node) for descriptor in descriptors)
     return tuple(value for value in values if value is not None)
 
 
 class _Pool(Protocol):
-    """Nodes in order of preference. After a `pop` that gave a node, `settle` is called before the next."""
+    """Nodes in order of preference. After `pop` returns a node, call `settle` before the next `pop`."""
 
     def pop(self) -> str | None: ...
 
     def settle(self, node_id: str, *, placed: bool) -> None:
-        """`placed`: the node took a task and is ranked anew; otherwise it is left out from now on."""
+        """Rank the node again if it was given a task (`placed`); otherwise drop it from the pool."""
         ...
 
 
 class _Ranked:
-    """Nodes by an explicit rank."""
+    """A pool of nodes ordered by a rank function."""
 
     def __init__(self, node_ids: Iterable[str], rank: Callable[[str], Rank]) -> None:
         self._rank = rank
@@ -59,8 +58,8 @@ class _Ranked:
 
 
 class _Lazy:
-    """Spread over many nodes without ranking them all: those that have no task of the service and no
-    failures come in the order of their totals, which is kept sorted; only the others are ranked."""
+    """A pool for spreading over many nodes without ranking them all. Nodes with no task of the service and no failures
+    come in the pre-sorted order of their total tasks; only the other nodes are ranked."""
 
     def __init__(
         self,
@@ -106,12 +105,11 @@ class _Tree:
 
 
 class Placer:
-    """Gives the nodes for the tasks of one group, one after the other.
+    """Chooses nodes for the tasks of one group, one task at a time.
 
-    `eligible` are the ids of the nodes that pass the static filters. Between two calls of `next` the caller
-    tells `usage` of the task that was placed. `reasons` counts, over the nodes that were tried, why they
-    could not take a task; once `next` gave None it is complete.
-    """
+    `eligible` has the ids of the nodes that pass the static filters. Between two calls of `next`, the caller adds the
+    placed task to `usage`. `reasons` counts why the nodes that were tried could not run a task; it is complete once
+    `next` has returned None."""
 
     def __init__(
         self,
@@ -145,7 +143,7 @@ class Placer:
             self._pool = _Lazy(usage.order(), eligible, special, self._rank)
 
     def next(self) -> Node | None:
-        """The best node that can take one more task now, or None."""
+        """Return the best node that can run one more task now, or None."""
         if self._last is not None:
             self._pool.settle(self._last, placed=True)
             self._last = None
@@ -208,7 +206,7 @@ class Placer:
 
 @dataclass(slots=True)
 class _Leaf:
-    """One node's candidates; the last goes first."""
+    """One node's candidates for removal. The last one is removed first."""
 
     count: int
     """Wanted tasks of the service on the node, candidates or not."""
@@ -258,12 +256,11 @@ class _Branch:
 
 
 def removal_order(view: View, service: Service, tasks: Sequence[Task]) -> list[Task]:
-    """`tasks` of the service in the order in which to remove them: the first goes first.
+    """Return the service's `tasks` in the order in which to remove them.
 
-    Tasks that do not run, and those whose node is down or drained, before those that run; among equals from
-    the fullest branch of the preference tree, then from the node with the most tasks of the service, then
-    with the most tasks in total, then the highest slot. (Binpack empties the emptiest node first.)
-    """
+    Tasks that are not running, or whose node is down or drained, come before running ones. Ties go to the fullest
+    branch of the preference tree, then the node with the most tasks of the service, then the node with the most tasks
+    in total, then the highest slot. Binpack starts with the emptiest node instead."""
     running = {task.id: _runs(view, task) for task in tasks}
     counts = Counter(task.node_id for task in view.tasks_of_service(service.id) if live(task))
     ordered: list[Task] = []
@@ -315,7 +312,7 @@ def _removal_level(entries: Sequence[tuple[tuple[str, ...], str, _Leaf]], sign: 
         groups: dict[str, list[tuple[tuple[str, ...], str, _Leaf]]] = {}
         for entry in entries:
             groups.setdefault(entry[0][depth] if depth < len(entry[0]) else "", []).append(entry)
-        # Levels of the preference tree are kept even whatever the strategy below them is.
+        # Levels of the preference tree are kept even, whichever strategy applies below them.
         children.update((value, _removal_level(group, sign, depth + 1)) for value, group in groups.items())
         sign = 1
     branch = _Branch(children, sum(child.count for child in children.values()), sign)

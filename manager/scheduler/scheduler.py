@@ -1,10 +1,11 @@
-"""PENDING tasks get their node, or a reason why not.
+"""Assigns PENDING tasks to nodes, or records why no node is suitable.
 
-Keys: `("service", id)` places what waits of a service; `("node", id)` asks, when a node came up, changed or
-got something free, whether a waiting service now fits there; `("taken", id)` says that less is free, which is another
-reason to wait. Tasks are placed in groups of one service and one version of its spec, so that the filters are asked
-once for all of them; first come those for which an update has made a place.
-"""
+Tasks are placed in groups of one service and spec version, so that the filters run once per group. Tasks for which an
+update has stopped a predecessor are placed first.
+
+Keys: `("service", id)` places a service's waiting tasks. `("node", id)` checks whether a waiting service fits on a node
+that has joined, changed or freed resources. `("taken", id)` means that a node has less free, which may change a waiting
+task's reason."""
 
 from __future__ import annotations
 
@@ -34,23 +35,23 @@ ASSIGNED_MESSAGE = "scheduler assigned task to node"
 CONFIRMED_MESSAGE = "scheduler confirmed task can run on preassigned node"
 
 REASON_REFRESH = 5.0
-"""Seconds for which a task's reason stands before other numbers in it are written: with many waiting tasks
-each change of a node would otherwise rewrite them all."""
+"""The least number of seconds between two updates of a waiting task's reason. Otherwise every change of a node would
+rewrite all waiting tasks."""
 
 BESIDE_LOOK = 1.0
-"""Seconds between two looks at whether a service runs by now whose namespaces others are to share."""
+"""Seconds between checks on whether a service whose namespaces other tasks join is running yet."""
 
 _MAX_STATICS = 256
 
 
 class Scheduler:
-    """The scheduler as a Reconciler. Its caches follow the view (see `Usage`)."""
+    """The scheduler as a reconciler. Its caches follow the view (see `Usage`)."""
 
     def __init__(self) -> None:
         self.usage = Usage()
         self._view: View | None = None
         self._homes: Homes
-        """As the present plan knows them."""
+        """The volumes' home nodes, including those that the current plan has assigned."""
         self._statics: dict[Static, tuple[dict[str, None], Counter[Reason]]] = {}
 
     # ------------------------------------------------------------------------------------------ what is stale
@@ -127,8 +128,8 @@ class Scheduler:
     def _add_services_that_fit(
         self, view: View, nodes: list[Node], services: dict[str, None], plan: Plan, now: float
     ) -> None:
-        """Add the waiting services of which a task now fits on one of the nodes; the others only see
-        numbers change in their reason, and are asked when it is due."""
+        """Add the waiting services that have a task that now fits on one of `nodes`. For the other services only the
+        counts in their reason change, so they are checked when that is due for a refresh."""
         for id in self.usage.waiting_services():
             if id in services:
                 continue
@@ -140,7 +141,7 @@ class Scheduler:
                 plan.wake_at(("service", id), max(due, now))
 
     def _samples(self, view: View, service_id: str) -> list[Task]:
-        """One waiting task for each thing that the service's waiting tasks ask for."""
+        """Return one waiting task for each distinct request among the service's waiting tasks."""
         service = view.get(Service, service_id)
         each = service is not None and service.spec.volumes_per_slot
         ids = (self.usage.waiting_tasks if each else self.usage.waiting_samples)(service_id)
@@ -204,14 +205,15 @@ class Scheduler:
                     plan.wake_at(key, now + BESIDE_LOOK)
                 return
             if self._assign(view, task, node, request, ASSIGNED_MESSAGE, plan, now) and tasks[number + 1 :]:
-                self._place_group(view, key, tasks[number + 1 :], plan, now)  # which have to go there, too
+                # The volume now has a home, which binds the rest
+                self._place_group(view, key, tasks[number + 1 :], plan, now)
                 return
 
     def _may_leave_volumes(
         self, view: View, key: Key, request: Request, task: Task, plan: Plan, now: float
     ) -> bool:
-        """Whether the slot has waited for the node of its volumes for as long as its service says; asks again
-        when it will have. A volume that moves, or comes from its backup, is waited for however long that takes."""
+        """Return whether the slot has waited for its volumes' node for `volumes_move_after`, and schedule a check if
+        not. A volume that is being moved or restored is waited for without a limit."""
         if not task.slot_volumes or not request.volumes:
             return False
         if any((volume := self._homes.record(name)) and volume.move for name, _ in request.volumes):
@@ -226,7 +228,7 @@ class Scheduler:
         return until <= now
 
     def _static(self, view: View, static: Static) -> tuple[Mapping[str, None], Counter[Reason]]:
-        """The nodes that pass the static filters, and the reasons of the others."""
+        """Return the nodes that pass the static filters, and the counted reasons against the other nodes."""
         known = self._statics.get(static)
         if known is None:
             if len(self._statics) >= _MAX_STATICS:
@@ -250,7 +252,7 @@ class Scheduler:
     def _assign(
         self, view: View, task: Task, node: Node, request: Request, message: str, plan: Plan, now: float
     ) -> bool:
-        """Place the task; whether a volume has got its home by it."""
+        """Assign the task to the node. Returns whether that gave one of its volumes a home node."""
         generic = claim_generic(node, self.usage.load(node.id), request.generic) if request.generic else ()
         status = replace(
             task.status, state=TaskState.ASSIGNED, timestamp=now, message=message, err="", reason=None
@@ -287,15 +289,15 @@ def _replaced(view: View, tasks: Iterable[Task]) -> Counter[str]:
 
 
 def _has_made_room(view: View, task: Task) -> bool:
-    """Whether an update has stopped a task for this one to take its place."""
+    """Return whether an update has stopped a task to make room for this one."""
     return task.rollout == "replacing" and not any(running(t) and wanted(t) for t in view.tasks_of_slot(task))
 
 
 def _holds(task: Task | None) -> int:
-    """2 while the task counts and holds resources, 1 while it only holds them, 0 when it does neither."""
+    """Return 2 if the task is wanted and holds resources, 1 if it only holds resources, and otherwise 0."""
     return 1 + wanted(task) if task is not None and holds_resources(task) else 0
 
 
 def _same_but_status(before: Task | None, after: Task) -> bool:
-    """Whether only the reason for waiting changed: the scheduler's own answer."""
+    """Return whether only the task's reason for waiting changed, which is the scheduler's own write."""
     return before is not None and is_waiting(before) and before.node_id == after.node_id

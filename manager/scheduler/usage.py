@@ -1,12 +1,10 @@
-"""What is taken on each node: an incremental cache over the tasks of the view.
+"""An incremental cache of what the tasks on each node have reserved.
 
-`note` marks a task as changed, `sync` makes the cache agree with the view for every marked task. So it does
-not matter how often, in which order or from where a change is told, or that a round was rolled back: what
-counts is what the view says when the cache is used. `rebuild` starts from nothing.
+`note` marks a task as changed, and `sync` reads every marked task from the view. Repeated or reordered notes, and
+rounds that were rolled back, therefore do no harm. `rebuild` starts from scratch.
 
-Rules, SwarmKit's: a task holds its node's resources and ports from ASSIGNED until it is observed to have
-ended; it counts in the ranking only while it is wanted (`desired_state` up to COMPLETE).
-"""
+The rules are SwarmKit's: a task holds its resources and ports from ASSIGNED until it is observed to have exited, and
+counts in the ranking only while it is wanted (`desired_state` up to COMPLETE)."""
 
 from __future__ import annotations
 
@@ -21,20 +19,20 @@ from pyswarm.specs import GenericResource, PortConfig
 from pyswarm.status.tasks import wanted
 
 HostPort = tuple[int, str, str]
-"""(port, protocol, address of the node or "" for every one)."""
+"""(port, protocol, the node's address or "" for all addresses)."""
 
 WaitingGroup = tuple[int, str]
-"""Spec version, and what ties the task to one node: a task that is tied is a group of its own."""
+"""The spec version, and the task's id if it is tied to one node. Such a task forms a group of its own."""
 
 FAILURE_WINDOW = 300.0
 """Seconds for which a failure counts against a node."""
 MAX_FAILURES = 5
-"""Recent failures on a node from which on it is chosen last. A task that the node could not even prepare (a path to
-bind is not there, an image cannot be had) says as much by itself."""
+"""The number of recent failures at which a node is ranked last. One task that the node could not even prepare, for
+example because of a missing bind path or image, counts as that many."""
 
 
 def host_ports(ports: Iterable[PortConfig]) -> tuple[HostPort, ...]:
-    """The ports that a task opens on its node itself and that were asked for by number."""
+    """Return the host-mode ports that are published with a fixed number."""
     return tuple(
         (p.published_port, p.protocol, p.host_ip)
         for p in ports
@@ -43,13 +41,13 @@ def host_ports(ports: Iterable[PortConfig]) -> tuple[HostPort, ...]:
 
 
 def volumes_of(task: Task) -> tuple[str, ...]:
-    """The names of the volumes that the task uses."""
+    """Return the names of the volumes that the task mounts."""
     return tuple(name for mount in task.spec.container.mounts if (name := volume_name(task, mount)))
 
 
 @dataclass(slots=True)
 class Load:
-    """What the tasks on one node hold."""
+    """The resources, ports and volumes held by the tasks on one node."""
 
     nano_cpus: int = 0
     memory: int = 0
@@ -69,7 +67,7 @@ NO_LOAD = Load()
 
 @dataclass(frozen=True, slots=True)
 class _Placed:
-    """What one task adds to its node's load."""
+    """One task's contribution to its node's load."""
 
     node_id: str
     service_id: str
@@ -84,7 +82,7 @@ class _Placed:
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """A task that is to be placed or confirmed."""
+    """A task that waits for a node, or for its preassigned node to be confirmed."""
 
     service_id: str
     group: WaitingGroup
@@ -105,7 +103,7 @@ _Record = _Placed | _Waiting | _Failed
 
 
 def is_waiting(task: Task) -> bool:
-    """Whether the scheduler has to find or confirm a node for the task."""
+    """Return whether the scheduler has to find or confirm a node for the task."""
     return task.status.state == TaskState.PENDING and wanted(task)
 
 
@@ -135,7 +133,7 @@ def _record(task: Task) -> _Record | None:
 
 
 class Usage:
-    """The cache. Read it only after `sync` with the view of the moment."""
+    """The cache of node loads. Call `sync` with the current view before reading it."""
 
     def __init__(self) -> None:
         self._view: View | None = None
@@ -144,7 +142,7 @@ class Usage:
 
     @classmethod
     def of(cls, tasks: Iterable[Task]) -> Usage:
-        """What these tasks take, for who asks about one node. It follows no view."""
+        """Return the usage of these tasks only, for checking a single node. The result does not follow a view."""
         usage = cls()
         for task in tasks:
             usage.replace(task.id, task)
@@ -161,11 +159,11 @@ class Usage:
         self._dirty.clear()
 
     def note(self, task_id: str) -> None:
-        """The task changed in some way."""
+        """Mark a task as changed."""
         self._dirty[task_id] = None
 
     def note_node(self, node_id: str, exists: bool) -> None:
-        """The node came or went."""
+        """Mark a node as added or removed."""
         if exists and node_id not in self._nodes:
             self._nodes[node_id] = None
             insort(self._order, (self.load(node_id).total, node_id))
@@ -174,7 +172,7 @@ class Usage:
             self._remove_from_order(self.load(node_id).total, node_id)
 
     def rebuild(self, view: View) -> None:
-        """Forget everything and read the view from the start."""
+        """Clear the cache and read the whole view again."""
         self._clear()
         self._view = view
         self._nodes = {node.id: None for node in view.nodes()}
@@ -183,7 +181,7 @@ class Usage:
             self.replace(task.id, task)
 
     def sync(self, view: View) -> None:
-        """Agree with `view`."""
+        """Read all marked tasks and nodes from `view`."""
         if self._view is not view:
             self.rebuild(view)
             return
@@ -194,7 +192,7 @@ class Usage:
             self.replace(task_id, view.get(Task, task_id))
 
     def replace(self, task_id: str, task: Task | None) -> None:
-        """Count the task as `task` is, instead of as it was counted so far."""
+        """Replace the task's previous contribution with that of `task`."""
         before = self._records.pop(task_id, None)
         after = _record(task) if task is not None else None
         if before is not None:
@@ -204,7 +202,7 @@ class Usage:
             self._count(task_id, after, 1)
 
     def assume(self, task: Task) -> None:
-        """Count what a plan is about to say; checked against the view at the next `sync`."""
+        """Count an assignment that a plan is about to make. The next `sync` checks it against the view."""
         self.replace(task.id, task)
         self._dirty[task.id] = None
 
@@ -270,31 +268,31 @@ class Usage:
         del self._order[place]
 
     def load(self, node_id: str) -> Load:
-        """What is held on the node."""
+        """Return the node's load."""
         return self._loads.get(node_id, NO_LOAD)
 
     def order(self) -> list[tuple[int, str]]:
-        """(wanted tasks, node id) of every node, fewest first; a copy."""
+        """Return a copy of the (wanted tasks, node id) pairs of all nodes, fewest tasks first."""
         return self._order.copy()
 
     def service_counts(self, service_id: str) -> Mapping[str, int]:
-        """Wanted tasks of the service by node id, nodes without one left out."""
+        """Return the number of the service's wanted tasks by node id, omitting nodes that have none."""
         return self._by_service.get(service_id, _NO_COUNTS)
 
     def waiting_services(self) -> list[str]:
-        """Services with tasks that wait for a node, sorted."""
+        """Return the sorted ids of the services with tasks that wait for a node."""
         return sorted(self._waiting)
 
     def waiting_tasks(self, service_id: str) -> list[str]:
-        """Ids of the service's tasks that wait for a node."""
+        """Return the ids of the service's tasks that wait for a node."""
         return [id for tasks in self._waiting.get(service_id, {}).values() for id in tasks]
 
     def waiting_samples(self, service_id: str) -> list[str]:
-        """The id of one waiting task of each group of the service."""
+        """Return the id of one waiting task from each of the service's groups."""
         return [next(iter(tasks)) for tasks in self._waiting.get(service_id, {}).values()]
 
     def recent_failures(self, service_id: str, spec_version: int, now: float) -> Mapping[str, int]:
-        """Failures of this version of the service within `FAILURE_WINDOW`, by node id."""
+        """Return the failures of this version of the service within `FAILURE_WINDOW`, by node id."""
         failures = self._failures.get((service_id, spec_version))
         if not failures:
             return _NO_COUNTS
@@ -305,7 +303,7 @@ class Usage:
         return counts
 
     def snapshot(self) -> object:
-        """A comparable value of all that is counted: two caches of the same view have equal ones."""
+        """Return a comparable value of the whole cache. Two caches of the same view have equal snapshots."""
         loads = {
             id: (
                 load.nano_cpus,

@@ -1,18 +1,17 @@
-"""Where the data of named volumes are, and which tasks have to go there.
+"""Binds named volumes to home nodes, and tasks to the nodes that have their volumes.
 
-A named volume is one thing in the cluster. Its home (`Volume.node_id`) is the node of the first task that may write to
-it, or of a reader that is the first of all to have it; from then on all tasks with the volume go there, and wait where
-they cannot. No home have
+A named volume exists once in the cluster. Its home node (`Volume.node_id`) is the node of the first task that may write
+to it, or of a reader that is the first task to mount it. From then on all tasks that mount the volume are placed there,
+or wait. These volumes have no home node:
 
-- volumes of which the content is elsewhere: NFS, CIFS, a directory or device of the node, a tmpfs (`device` or `type`
-  among the driver's options);
-- volumes of which each node has its own: those that a global service writes to, those of a service whose tasks cannot
-  all be on one node, and those of which several nodes had copies in use before volumes had homes;
-- volumes that nobody writes to.
+- volumes whose content is elsewhere: NFS, CIFS, a directory or device of the node, or a tmpfs (`device` or `type`
+  in the driver's options);
+- per-node volumes: those that a global service writes to, those of a service whose tasks cannot all be on one node,
+  and those that were in use on several nodes before volumes had home nodes;
+- volumes that no service writes to.
 
-`VolumeSpec.per_node` (`x-pyswarm` in a Compose file) decides instead of these rules. Tasks of global services are never
-bound: each node has its own copy for them, but for the home, where they see what the others do.
-"""
+`VolumeSpec.per_node` (`x-pyswarm` in a Compose file) overrides these rules. Tasks of global services are never bound to
+a node: each gets its node's own volume, except on the home node, where it shares the real one."""
 
 from __future__ import annotations
 
@@ -30,18 +29,19 @@ from pyswarm.validation.constraints import node_matches
 
 
 class Homes:
-    """What the view says of volumes, and what a plan has decided since."""
+    """The volumes' home nodes according to the view, plus those that the current plan has assigned."""
 
     def __init__(self, view: View) -> None:
         self._view = view
         self._decided: dict[str, Volume] = {}
 
     def record(self, name: str) -> Volume | None:
-        """The cluster's record of the volume."""
+        """Return the cluster's record of the volume."""
         return self._decided.get(name) or self._view.by_name(Volume, name)
 
     def of(self, task: Task) -> tuple[tuple[str, str], ...]:
-        """(name, node id) of each volume that the task has to go to; "" for one that is nowhere at the moment."""
+        """Return (name, node id) for each volume that binds the task to a node. The node id is "" during a move's final
+        sync."""
         found = ((name, self.record(name)) for name, _ in self._bound(task))
         return tuple(
             (name, "" if leaving(known) else known.node_id)
@@ -50,25 +50,27 @@ class Homes:
         )
 
     def settle(self, task: Task) -> Sequence[Volume]:
-        """Records for the volumes that are at home where the task has been assigned, as nobody said so yet."""
+        """Return updated records for the volumes that get their home on the node to which the task was just
+        assigned."""
         made = [record for name, mount in self._bound(task) if (record := self.settled(task, name, mount))]
         self._decided.update((record.spec.name, record) for record in made)
         return made
 
     def _bound(self, task: Task) -> Iterable[tuple[str, Mount]]:
-        """The mounts of volumes that have, or get, a home for this task."""
+        """Yield the task's mounts of volumes that have a home node or will get one."""
         for mount in task.spec.container.mounts:
             name = volume_name(task, mount)
             if name and (task.slot_volumes or (task.slot and not roams(self.record(name), mount))):
                 yield name, mount
 
     def settled(self, task: Task, name: str, mount: Mount) -> Volume | None:
-        """The volume's record with the task's node for its home; None when that stands there, or nobody writes."""
+        """Return the volume's record with the task's node as its home. Returns None if it already is, or if no service
+        writes to the volume."""
         known = self.record(name)
         if known is not None and known.node_id == task.node_id:
             return None
         record = known or Volume(id=self._view.new_id(), spec=self._spec(task, name, mount))
-        if task.slot_volumes or record.node_id:  # elsewhere: `volumes_move_after` lets it be left
+        if task.slot_volumes or record.node_id:  # its home is elsewhere: `volumes_move_after` has expired
             return replace(record, node_id=task.node_id, anywhere=False)
         if not writers(self._view, name):
             return None
@@ -79,8 +81,8 @@ class Homes:
         return replace(record, node_id=task.node_id, anywhere=False)
 
     def _comes_first(self, task: Task, name: str) -> bool:
-        """Whether a task that only reads the volume may give it its home, which spares readers a move when the writer
-        comes: not if that would drive away others, or keep a writer out."""
+        """Return whether a read-only task may give the volume its home, which saves readers a move when the writer
+        starts. It may not if that would evict other readers, or if a writer could not run on that node."""
         view, node = self._view, self._view.get(Node, task.node_id)
         wanted = [each for s in writers(view, name) for each in s.spec.task.placement.constraints]
         if node is None or not node_matches(wanted, node):
@@ -89,7 +91,8 @@ class Homes:
         return not any(t.slot and t.node_id and t.id != task.id and live(t) for t in others)
 
     def _spec(self, task: Task, name: str, mount: Mount) -> VolumeSpec:
-        """Like the volume that the service names, if there is a record of it, or else as the mount says."""
+        """Return the spec for a new volume record: that of the volume that the mount names if it exists, or else the
+        mount's options."""
         model = self.record(mount.source)
         if model is None:
             driver = mount.volume_driver or Driver(name="local")
@@ -102,7 +105,7 @@ class Homes:
 
 
 def roams(volume: Volume | None, mount: Mount) -> bool:
-    """Whether tasks with the volume may be on any node, each with what is there."""
+    """Return whether tasks that mount the volume may run on any node, each using that node's own data."""
     if volume is not None and volume.spec.per_node is not None:
         return volume.spec.per_node
     if ANONYMOUS in mount.volume_labels or (volume is not None and volume.scattered):
@@ -112,7 +115,7 @@ def roams(volume: Volume | None, mount: Mount) -> bool:
 
 
 def leaving(volume: Volume) -> bool:
-    """Whether nobody may have the volume, since the last of it is being copied."""
+    """Return whether the volume is in the final sync of a move, during which no task may use it."""
     return volume.move is not None and volume.move.phase in ("stopping", "finishing", "finished")
 
 
@@ -141,7 +144,7 @@ def _namesake_with(view: View, host: str, volume: str) -> str:
 
 
 def writers(view: View, name: str) -> Sequence[Service]:
-    """Services that may write to the volume."""
+    """Return the services that mount the volume writable."""
     return [s for s in view.services_with_volume(name) if not s.pending_delete and _writes(s.spec.task, name)]
 
 
@@ -150,13 +153,14 @@ def _writes(spec: TaskSpec, name: str) -> bool:
 
 
 def spread_out(view: View, name: str, volume: Volume | None) -> bool:
-    """Whether each node gets its own, since the tasks of a service that writes to the volume cannot all be on one."""
+    """Return whether each node gets its own volume, because the tasks of a service that writes to it cannot share a
+    node."""
     said = volume is not None and volume.spec.per_node is not None
     return not said and any(map(_spread, writers(view, name)))
 
 
 def _spread(service: Service) -> bool:
-    """Whether the service's tasks cannot all be on one node."""
+    """Return whether the service's tasks cannot all run on one node."""
     mode, limit = service.spec.mode.kind, service.spec.task.placement.max_replicas
     if mode != "replicated":
         return mode == "global"
@@ -166,8 +170,8 @@ def _spread(service: Service) -> bool:
 
 
 def one_at_a_time(view: View, service: Service) -> str:
-    """The volume that the service's tasks may not have two at a time: a slot's own, and one that a service with a
-    single task writes to. "" when there is none; several tasks share a volume anyway."""
+    """Return a volume that only one of the service's tasks may use at a time, or "". That is a per-slot volume, or one
+    that a single-replica service writes to. The replicas of a larger service share their volume anyway."""
     spec = service.spec
     if spec.mode.kind != "replicated" or (service.replicas > 1 and not spec.volumes_per_slot):
         return ""
