@@ -7,7 +7,7 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-lab bench-load bench-page compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-freeze bench-lab bench-load bench-page compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -104,6 +104,9 @@ bench-recovery: deps-dev .venv/installed-dev ## Deploys, scaling, deaths of ever
 
 bench-network: deps-dev .venv/installed-dev ## Streams, connections and lookups between machines; ARGS=--peer beside a real Docker Swarm (as root)
 	$(BIN)/python benchmarks/network_speed.py $(ARGS)
+
+bench-freeze: deps-dev .venv/installed-dev ## Freeze time and bytes sent for a volume replica on ext4, XFS and btrfs (as root)
+	$(BIN)/python benchmarks/volume_freeze.py $(ARGS)
 
 bench-lab: deps-dev .venv/installed-dev ## Fifty light nodes and three managers in a lab, a stack of 500 tasks: what it costs (as root)
 	$(BIN)/python benchmarks/lab50.py $(ARGS)

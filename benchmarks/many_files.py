@@ -19,8 +19,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from node_agent.volumes.backup import Repository, VolumeBackups
+from node_agent.volumes.backup import BackupJob, VolumeBackups
 from node_agent.volumes.copy import VolumeReceiver, VolumeSender, digest
+from node_agent.volumes.restic import Repository
 
 
 def fill(data: Path, files: int) -> None:
@@ -59,8 +60,9 @@ async def nobody() -> AsyncGenerator[None]:
 async def backed_up(data: Path, room: Path) -> None:
     backups = VolumeBackups(room / "volumes")
     repository = Repository(to=str(room / "backups"), secret="RESTIC_PASSWORD=benchmark", volume="data")
-    await step("first backup", backups.save(repository, data, nobody, {}))
-    await step("second backup", backups.save(repository, data, nobody, {}))
+    jobs = [BackupJob(repository=repository, data=data)]
+    await step("first backup", backups.save(jobs, nobody))
+    await step("second backup", backups.save(jobs, nobody))
     await step("restored", backups.load(repository, "latest", room / "back"))
 
 

@@ -109,7 +109,7 @@ class _Converter:
             if child_path("services", name) not in mistaken:
                 spec_validation.check_service(name, self._as_run(spec), self._project, self._report)
         networks, external_networks = self._networks()
-        volumes, external_volumes = self._volumes()
+        volumes, external_volumes = self._volumes(services)
         secrets = self._file_objects("secret", self._project.secrets)
         configs = self._file_objects("config", self._project.configs)
         builder = Builds(self._project, self._stack, self._report)
@@ -626,7 +626,7 @@ class _Converter:
             ),
         )
 
-    def _volumes(self) -> tuple[tuple[VolumeSpec, ...], tuple[str, ...]]:
+    def _volumes(self, services: Sequence[ServiceSpec]) -> tuple[tuple[VolumeSpec, ...], tuple[str, ...]]:
         """Return the specs of the named volumes that services mount, and the names of external volumes."""
         used = {
             mount.source
@@ -634,7 +634,7 @@ class _Converter:
             for mount in service.volumes
             if mount.type in ("volume", "cluster") and mount.source in self._project.volumes
         }
-        made: list[VolumeSpec] = []
+        made: dict[str, VolumeSpec] = {}
         outside: set[str] = set()
         for key in sorted(used):
             volume = self._project.volumes[key]
@@ -647,11 +647,13 @@ class _Converter:
                 spec_validation.check_volume(
                     key, VolumeSpec(name="each", driver=driver), self._project, self._report
                 )
+                spec_validation.check_templated_volume(key, volume.pyswarm, self._project, self._report)
                 continue  # one volume per task: nodes create them from the mounts
             labels = {**volume.labels, **self._labels}
-            made.append(convert_fields.volume(volume.pyswarm, name, labels, driver))
-            spec_validation.check_volume(key, made[-1], self._project, self._report)
-        return tuple(sorted(made, key=lambda spec: spec.name)), tuple(sorted(outside))
+            made[key] = convert_fields.volume(volume.pyswarm, name, labels, driver)
+            spec_validation.check_volume(key, made[key], self._project, self._report)
+        spec_validation.check_protection(made, services, self._project, self._report)
+        return tuple(sorted(made.values(), key=lambda spec: spec.name)), tuple(sorted(outside))
 
     def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:
         services = self._services.values()

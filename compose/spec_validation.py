@@ -4,13 +4,14 @@ The rules are in `pyswarm.validation`. This module only maps the fields of a spe
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from compose.errors import Report
+from compose.model import PyswarmVolume
 from compose.project import Project
 from pyswarm.errors import FieldPath, InvalidFields
 from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
-from pyswarm.validation import validate
+from pyswarm.validation import validate, volume_groups
 from pyswarm.validation.address_pools import checked_pools
 
 _SAME_NAME = (
@@ -67,6 +68,25 @@ def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -
         validate.volume(spec)
     except InvalidFields as error:
         _report(error, report, project, "volumes", key)
+
+
+def check_templated_volume(key: str, extra: PyswarmVolume | None, project: Project, report: Report) -> None:
+    """Report protection on a volume whose name or options are templates. Nodes create it without a cluster record."""
+    if extra is not None and (extra.copies > 1 or extra.backup is not None):
+        report.error(
+            "copies and backups cannot take effect on a volume with a template in its name or options: use "
+            "`x-pyswarm: {volumes_per_slot: true}` on the service instead",
+            *project.place("volumes", key, "x-pyswarm"),
+        )
+
+
+def check_protection(
+    volumes: Mapping[str, VolumeSpec], services: Sequence[ServiceSpec], project: Project, report: Report
+) -> None:
+    """Report the `copies`, `failover` and `backup` settings that cannot take effect. `volumes` is by key."""
+    keys = {spec.name: key for key, spec in volumes.items()}
+    for problem in volume_groups.problems(list(volumes.values()), services):
+        report.error(problem.text, *project.place("volumes", keys[problem.volume], "x-pyswarm", problem.key))
 
 
 def check_network(key: str, spec: NetworkSpec, project: Project, report: Report) -> None:

@@ -25,7 +25,7 @@ from pyswarm.specs import STACK_LABEL
 from pyswarm.status import health
 from pyswarm.status.replica_counts import ServiceCounts, counts_of
 from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import copied_at, failing
+from pyswarm.status.volume_state import copied_at, failing, last_freeze, late
 
 _SWARM = "container_label_com_docker_swarm_"
 _LABELS = (
@@ -190,16 +190,27 @@ def _volumes(figures: Figures) -> Iterator[Metric]:
         "Time of the volume's most recent copy or backup, in Unix time; 0 for none",
         labels=labels,
     )
+    overdue = GaugeMetricFamily(
+        "pyswarm_volume_late", "Whether the volume's copy or backup is overdue", labels=labels
+    )
+    frozen = GaugeMetricFamily(
+        "pyswarm_volume_freeze_seconds",
+        "How long the volume's last snapshot froze its containers",
+        labels=("volume",),
+    )
     for each in figures.volumes:
+        if seconds := last_freeze(each):
+            frozen.add_metric((each.spec.name,), seconds)
         kinds = (
             ("copy", each.spec.copies > 1, copied_at(each)),
             ("backup", each.spec.backup, each.backups.at),
         )
         for kind, wanted, moment in kinds:
-            if wanted and each.node_id:
+            if wanted and (each.node_id or each.scattered):
                 failed.add_metric((each.spec.name, kind), kind in failing(each))
                 newest.add_metric((each.spec.name, kind), moment)
-    yield from (failed, newest)
+                overdue.add_metric((each.spec.name, kind), kind in late(each, figures.now))
+    yield from (failed, newest, overdue, frozen)
 
 
 def _to_run(service: Service, counts: ServiceCounts) -> int:

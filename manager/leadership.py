@@ -36,9 +36,10 @@ from manager.raft.role_manager import Resign, RoleManager
 from manager.scheduler.scheduler import Scheduler
 from manager.state import Changed, State, View
 from manager.store import Change, Deposed, Fence, Leadership, Listing, Put, StaleWrite, Store
+from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Locks
 from manager.volumes.mover import VolumeMover
-from manager.volumes.replicator import VolumeKeeper
+from manager.volumes.replicator import VolumeReplicator
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
 from pyswarm.host.spans import timed
@@ -162,7 +163,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             group.create_task(dispatcher.watch_heartbeats())
             group.create_task(SilentMachines(controller, answering).run())
             locks = Locks(asyncio.Lock)
-            for part in (VolumeMover, VolumeKeeper):
+            for part in (VolumeMover, VolumeReplicator, BackupScheduler):
                 group.create_task(
                     part(controller, broker, context.clock, context.ids, locks, context.sealer.open).run()
                 )

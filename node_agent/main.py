@@ -48,6 +48,7 @@ from node_agent.storage.task_storage import Storage
 from node_agent.stream_handlers import Answers
 from node_agent.task.containers import Containers
 from node_agent.task.offline_restart import ManagerLink
+from node_agent.volumes import disk
 from node_agent.volumes.freeze import VolumeFreezer
 from node_agent.volumes.peer_transfer import Direct
 from node_agent.worker import Worker
@@ -299,6 +300,8 @@ class Agent:
             subnets=self._network.machine_subnets(),
             volumes=self._storage.uses.held(),
             inherited_volumes=self._storage.uses.inherited(self._config.node_id),
+            volume_filesystem=disk.filesystem_type(self._paths.state / "volumes"),
+            volume_reflinks=disk.has_reflinks(self._paths.state / "volumes"),
         )
 
     def _keep(self, **changes: Any) -> None:
@@ -365,6 +368,7 @@ class Agent:
                 gc.freeze()
                 self._storage.moves.stillness = self._stillness()
                 await self._storage.moves.stillness.recover()
+                await self._storage.moves.recover()
                 self._storage.moves.direct = Direct(self._config.certs, self._data_path, self._clock)
                 session = self._current_session = self._session()
                 parts: list[Part] = [

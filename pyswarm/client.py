@@ -358,12 +358,12 @@ class Client:
         request = UpdateRequest(kind="volume", id=volume.id, back_up=True)
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 
-    async def restore(self, volume: Volume, snapshot: str, node: str = "") -> Volume:
-        """Start restoring the volume from a backup, on `node` or on its home node. `Volume.move` reports the
-        progress."""
+    async def restore(self, volume: Volume, snapshot: str, node: str = "", *, only: bool = False) -> Volume:
+        """Restore a backup on the node or the volume's home, with its consistency group unless `only`. `Volume.move`
+        shows the progress."""
         if not snapshot:  # without a snapshot, the same request would bind the volume to the node
             raise Invalid("no backup specified: give its id, or latest")
-        request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node)
+        request = UpdateRequest(kind="volume", id=volume.id, snapshot=snapshot, node=node, only=only)
         return cast("Volume", unbox(await self._stub.unary("Control.Update", request)))
 
     async def remove(self, kind: Kind, ref: str, *, force: bool = False) -> None:

@@ -175,6 +175,11 @@ class NodeDescription(Message):
     volumes: tuple[str, ...] = ()
     """Named volumes that held data when the agent connected. This locates the volumes of removed stacks, and of
     clusters that did not yet record where volumes are."""
+    volume_filesystem: str = ""
+    """The type of the file system with the node's volumes. "" from agents before 0.3.0, which can neither transfer
+    blocks nor snapshot several volumes at once."""
+    volume_reflinks: bool = False
+    """Whether that file system can clone files, which keeps the freeze for a snapshot short."""
     docker_socket: bool = False
     """Whether a Docker daemon on the machine answers at /var/run/docker.sock."""
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
@@ -504,6 +509,8 @@ class VolumeMove(Message):
     """Why the move cannot be done."""
     snapshot: str = ""
     """The backup that the data comes from, or "" if it comes from the home node."""
+    backup: str = ""
+    """In the restore of a group, where `snapshot` names a backup of the volume `group`: this volume's own backup."""
     series: str = ""
     """The series of that backup, once it has been fetched. The volume continues it."""
 
@@ -517,6 +524,8 @@ class VolumeCopy(Message):
     """The point in time that the replica reflects."""
     known: str = ""
     """The copy pass that produced it. The next pass transfers only what has changed since."""
+    freeze: float = 0.0
+    """Seconds for which the volume's containers were frozen for it; 0 if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -540,6 +549,8 @@ class VolumeBackups(Message):
     cannot remove the backups of its predecessor. "" until the first backup or restore."""
     provisional_until: float = 0.0
     """Until then, scheduled backups do not replace another series as the `latest`: the user may be about to restore."""
+    freeze: float = 0.0
+    """Seconds for which the volume's containers were frozen for the last backup; 0 if unknown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

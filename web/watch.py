@@ -276,6 +276,7 @@ class Watch:
         while True:
             await asyncio.sleep(FRESH)
             self._ask_about({ref for ref, said in self._said.items() if said.answer is not None})
+            self._ask_about({("volume", id) for id in self._objects.get("volume", {})})  # a copy becomes late
 
     def _explain(self, refs: Collection[Ref]) -> None:
         on: dict[str, list[Task]] = {id: [] for kind, id in refs if kind == "node"}

@@ -7,12 +7,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from typing import TYPE_CHECKING
 
+from cli.app import warn
 from cli.backups.images import pieces
 from pyswarm.api.node_commands import LoadVolume, SaveVolume
 from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
+from pyswarm.validation.volume_groups import group_of, users_by_volume
 
 if TYPE_CHECKING:
     from manager.store.backup_images import Writer
@@ -31,30 +33,71 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
     return found
 
 
+async def groups(client: Client) -> Sequence[Sequence[Volume]]:
+    """Return the consistency groups of all volumes that have a home."""
+    volumes = {volume.spec.name: volume for volume in await client.volumes() if volume.node_id}
+    users = users_by_volume(service.spec for service in await client.services())
+    found: list[Sequence[Volume]] = []
+    seen: set[str] = set()
+    for volume in volumes.values():
+        if volume.id not in seen:
+            found.append(group_of(volume, volumes.get, lambda name: users.get(name, ())))
+            seen.update(each.id for each in found[-1])
+    return found
+
+
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Save a point-in-time copy of every volume that has a home node, and return their names. Raises Conflict if a home
-    node is unreachable."""
+    """Save all volumes that have a home, each consistency group as of one moment, and return their names. Raises
+    Conflict when a home is unreachable."""
     homes = {node.id: node for node in await client.nodes()}
     saved: list[str] = []
-    for volume in await client.volumes():
-        if not volume.node_id:
-            continue
-        name, home = volume.spec.name, homes.get(volume.node_id)
+    for group in await groups(client):
+        name, home = group[0].spec.name, homes.get(group[0].node_id)
         if home is None or home.status.state != NodeState.READY:
-            host = home.description.hostname if home is not None else volume.node_id
+            host = home.description.hostname if home is not None else group[0].node_id
             raise Conflict(f"volume {name} cannot be saved: node {host}, which has its data, is unreachable")
-        if volume.spec.backup is not None:
-            await backed_up(client, volume)
-        else:
-            still = {"before": volume.spec.before, "after": volume.spec.after}
-            writer.begin_volume(name)
-            asked = SaveVolume(name=name, still=still)
-            async with aclosing(node_client.pieces(client, asked, node=home.id)) as archive:
-                async for piece in archive:
-                    writer.write(piece)
-            writer.end()
-        saved.append(name)
+        own = [volume for volume in group if volume.spec.backup is not None]
+        pending = [volume for volume in group if volume.spec.backup is None]
+        if own and pending:
+            warn(
+                f"{_names(own)} and {_names(pending)} are used together but saved at different moments: give all or "
+                "none of them a `backup`"
+            )
+        if own:
+            await backed_up(client, own[0])
+        while pending:  # an agent before 0.3.0 sends one volume per request
+            written = await _write_archives(client, writer, pending)
+            pending = [volume for volume in pending if volume.spec.name not in written]
+        saved += [volume.spec.name for volume in group]
+    if left_out := await _without_home(client):
+        warn(f"Not saved, because each node has its own: {left_out}")
     return saved
+
+
+async def _write_archives(client: Client, writer: Writer, volumes: Sequence[Volume]) -> Sequence[str]:
+    """Write the archives of volumes on one node, and return the names of those that its agent sent."""
+    hooks = {each.spec.name: {"before": each.spec.before, "after": each.spec.after} for each in volumes}
+    written = [volumes[0].spec.name]
+    asked = SaveVolume(name=written[0], still=hooks.pop(written[0]), others=hooks)
+    writer.begin_volume(written[0])
+    async with aclosing(node_client.named_pieces(client, asked, node=volumes[0].node_id)) as archives:
+        async for name, piece in archives:
+            if name not in ("", written[-1]):
+                writer.end()
+                writer.begin_volume(name)
+                written.append(name)
+            writer.write(piece)
+    writer.end()
+    return written
+
+
+async def _without_home(client: Client) -> str:
+    """Return the names of the volumes that a cluster backup leaves out because each node has its own."""
+    return _names([each for each in await client.volumes() if each.scattered or each.spec.per_node])
+
+
+def _names(volumes: Sequence[Volume]) -> str:
+    return ", ".join(volume.spec.name for volume in volumes)
 
 
 async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
@@ -73,13 +116,17 @@ async def fetch(client: Client, loaded: Sequence[str]) -> tuple[Sequence[str], S
     own = await client.get(Node, "self")
     came: list[str] = []
     lost: list[str] = []
-    for volume in await client.volumes():
-        name = volume.spec.name
-        if name in loaded or volume.node_id in ("", own.id):
-            continue
+    for group in await groups(client):
+        missing = [each for each in group if each.spec.name not in loaded and each.node_id != own.id]
+        restorable = [each for each in missing if each.spec.backup is not None]
+        lost += [each.spec.name for each in missing if each.spec.backup is None]
         try:
-            await arrived(client, await client.restore(volume, "latest", own.id))
-            came.append(name)
-        except PyswarmError:
-            lost.append(name)
+            if restorable:
+                await arrived(client, await client.restore(restorable[0], "latest", own.id))
+            came += [each.spec.name for each in restorable]
+        except PyswarmError as error:
+            warn(str(error))
+            lost += [each.spec.name for each in restorable]
+    if left_out := await _without_home(client):
+        warn(f"Not in the backup, because each node had its own; these start empty: {left_out}")
     return came, lost

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -27,15 +28,18 @@ from cli.output import inspection
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from engine_api import structs
-from pyswarm.clock import RandomIds
+from pyswarm.api.node_commands import Backup, ListBackups, VerifyBackup
+from pyswarm.clock import RandomIds, rfc3339
 from pyswarm.concurrency import run_concurrently
 from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import Volume
+from pyswarm.remote import node_client
 from pyswarm.remote.volume_deletion import carry_out, plan_prune, remove_volume
 from pyswarm.remote.volumes import Copy, all_copies, arrived, copies_of
 from pyswarm.specs import Driver, VolumeSpec
+from pyswarm.status.backups import LATEST, choose_backup
 from pyswarm.status.data_loss import second_writer_warning
 from pyswarm.status.wording import MOVE_STEPS
 
@@ -269,32 +273,98 @@ async def _wait_for_arrival(client: Client, found: Volume, *, detach: bool) -> N
 @click.argument("refs", metavar="VOLUME...", nargs=-1, required=True, shell_complete=complete("volume"))
 @connected
 async def back_up(client: Client, refs: tuple[str, ...]) -> None:
-    """Back up volumes now, to the repository set in their `x-pyswarm: {backup: ...}`.
+    """Back up volumes now, to the destination in their `x-pyswarm: {backup: ...}`.
 
-    Services keep running, except for a short pause while the data is captured. Scheduled backups continue as
-    configured."""
+    The other volumes of the same services are backed up at the same moment. The services keep running, except for a
+    short freeze.
+    """
     failures = inspection.Failures()
+    made: set[tuple[str, float]] = set()
     for ref in refs:
         with failures.kept():
-            found = await backed_up(client, await client.get(Volume, ref))
+            found = await client.get(Volume, ref)
+            if (found.node_id, found.backups.at) not in made:  # else it came with an earlier one's group
+                found = await backed_up(client, found)
+                made.add((found.node_id, found.backups.at))
             click.echo(f"{found.spec.name} {found.backups.snapshot[:8]}")
     failures.finish()
 
 
+BACKUPS_LAYOUT = Layout(columns=("ID", "Time", "Created", "Notes"))
+repository_node_option = click.option(
+    "--node", default="", metavar="NODE", help="Node that reads the repository; the volume's home by default."
+)
+
+
 @volume.command()
 @click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
-@click.option("--snapshot", default="latest", show_default=True, help="Snapshot to restore.")
-@click.option(
-    "--node", default="", metavar="NODE", help="Node to restore it on (default: the volume's home node)."
-)
-@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the restore to finish.")
+@format_option
+@repository_node_option
+@quiet_option("Only display backup IDs.")
 @connected
-async def restore(client: Client, ref: str, snapshot: str, node: str, detach: bool) -> None:
-    """Restore a volume from a backup.
+async def backups(client: Client, ref: str, format: str, node: str, quiet: bool) -> None:
+    """List the backups of a volume, newest first."""
+    found = await client.get(Volume, ref)
+    listed = await node_client.ask(client, ListBackups(name=found.spec.name), node=node)
+    latest = choose_backup(listed, LATEST) if listed else None
 
-    Its services keep running until the backup has been downloaded, then restart with the restored data. The previous
-    data is kept as a separate volume."""
-    found = await client.restore(await client.get(Volume, ref), snapshot, node)
+    def notes(backup: Backup) -> Iterator[str]:
+        if backup == latest:
+            yield LATEST
+        if backup["provisional"]:
+            yield "provisional"
+        if backup["series"] != (found.backups.series or found.id):
+            yield "of another volume of this name" if backup["series"] else "made by 0.2.0"
+
+    rows = [
+        row(
+            ID=each["id"][:8],
+            Time=f"{rfc3339(each['time'])[:19]}Z",
+            Created=human.ago(each["time"], current_app().now()),
+            Notes=", ".join(notes(each)),
+        )
+        for each in reversed(listed)
+    ]
+    click.echo(formatted(rows, BACKUPS_LAYOUT, format, quiet), nl=False)
+
+
+@volume.command()
+@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.option("--snapshot", default=LATEST, show_default=True, help="Backup to verify.")
+@repository_node_option
+@connected
+async def verify(client: Client, ref: str, snapshot: str, node: str) -> None:
+    """Check that a backup can be restored.
+
+    The backup is restored to a temporary directory on the node, and its content is compared with a checksum taken from
+    the volume when the backup was made. The volume and its services are not affected.
+    """
+    name = (await client.get(Volume, ref)).spec.name
+    done = await node_client.ask(client, VerifyBackup(name=name, snapshot=snapshot), node=node)
+    backup, size = done["backup"], human.decimal_size(done["size"])
+    result = (
+        "the content matches" if backup["checksum"] else "restic found no damage (0.2.0 recorded no checksum)"
+    )
+    click.echo(f"{name} {backup['id'][:8]}: restored {size}, {result}")
+
+
+@volume.command()
+@click.argument("ref", metavar="VOLUME", shell_complete=complete("volume"))
+@click.option("--snapshot", default=LATEST, show_default=True, help="Backup to restore.")
+@click.option("--node", default="", metavar="NODE", help="Node to restore it on; its home by default.")
+@click.option("--only", is_flag=True, help="Do not restore the other volumes of the same services.")
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait until it is restored.")
+@connected
+async def restore(client: Client, ref: str, snapshot: str, node: str, only: bool, detach: bool) -> None:
+    """Restore a backup of a volume, together with the other volumes of its services.
+
+    The services keep running until the backups have been fetched, then restart on them. The previous content is kept as
+    a separate volume.
+    """
+    found = await client.restore(await client.get(Volume, ref), snapshot, node, only=only)
+    for other in await client.volumes():
+        if other.id != found.id and other.move is not None and other.move.group == found.id:
+            warn(f"{other.spec.name} is restored with it, to the same moment")
     await _wait_for_arrival(client, found, detach=detach)
 
 

@@ -15,7 +15,7 @@ fi
 examples=(debootstrap curl)
 # Docker's libraries for node are tested with whatever npm there is.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime git make openssh-server postgresql prometheus redis-server restic systemd)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime git make openssh-server postgresql prometheus redis-server restic systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
 case "${1:-}" in

@@ -32,6 +32,7 @@ from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
 from manager.planner import Transaction
 from manager.state import View
+from manager.volumes.backups import REPOSITORY_VERBS, notes_on_existing_backups, with_repository
 from pyswarm.api import (
     AnswerInput,
     CreateRequest,
@@ -320,7 +321,9 @@ class Control:
             case Volume() if request.back_up:
                 return volumes.ask_for_backup(tx, obj)
             case Volume() if request.snapshot:
-                return volumes.restore_volume(tx, obj, request.snapshot, request.node or "")
+                return volumes.restore_volume(
+                    tx, obj, request.snapshot, request.node or "", only=request.only
+                )
             case Volume() if request.node is not None:
                 if request.move:
                     return volumes.move_volume(tx, obj, request.node)
@@ -359,8 +362,19 @@ class Control:
         request = replace(request, services=tuple(services))
         deploy = self._as(peer, lambda tx: self._deploy(tx, request, peer))
         response = await self._when_free(partial(_tried, deploy) if request.dry_run else deploy)
+        created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
+        backed_up = any(volume.backup is not None for volume in request.volumes) and not request.dry_run
+        existing = await notes_on_existing_backups(
+            self._controller,
+            self._broker,
+            self._builder.unseal,
+            created if backed_up else (),
+            self._own.node_id,
+        )
         return replace(
-            response, warnings=(*warnings, *response.warnings), revision=self._controller.state.revision
+            response,
+            warnings=(*warnings, *response.warnings, *existing),
+            revision=self._controller.state.revision,
         )
 
     async def _pinned_for_deploy(
@@ -484,6 +498,10 @@ class Control:
         first = await anext(messages, None)
         if first is None or not first.verb:
             raise Invalid("a command starts with a message that says what to do")
+        if first.verb in REPOSITORY_VERBS:
+            first = await self._controller.read(
+                partial(with_repository, command=first, unseal=self._builder.unseal)
+            )
         node_id = (await self._find("node", first.node, peer)).id if first.node else self._own.node_id
         async with (
             self._broker.ask(node_id, Demand(id="", command=replace(first, node=node_id))) as conversation,

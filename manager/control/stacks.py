@@ -13,7 +13,7 @@ from manager.control.desired import StillThere, changed_service, check_free, new
 from manager.control.removal import users_of
 from manager.control.retry import retry_failed
 from manager.control.sockets import notes_on_sockets
-from manager.control.volumes import declared_anew, notes_on_volumes
+from manager.control.volumes import declared_anew, notes_on_protection, notes_on_volumes
 from manager.orchestrator.config_gc import base_name, versions
 from manager.planner import Transaction
 from manager.state import View
@@ -40,7 +40,7 @@ from pyswarm.specs import (
     VolumeSpec,
     with_container,
 )
-from pyswarm.validation import validate
+from pyswarm.validation import validate, volume_groups
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
 """Whether the network's subnets are free (`manager.allocator.check_network`); raises if not."""
@@ -124,9 +124,12 @@ class Builder:
         deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
         there = [service for service in deployed if service is not None]
         problems += _port_problems(tx.view, there)
+        unprotected = volume_groups.problems(request.volumes, request.services)
+        problems += [f"volume {problem.volume}: {problem.text}" for problem in unprotected]
         if problems:
             raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
         warnings += [*notes_on_volumes(tx.view, there), *notes_on_sockets(tx.view, there)]
+        warnings += notes_on_protection(tx.view, request.volumes)
         changed = {action.id for action in actions if action.action != "unchanged"}
         warnings += data_warnings(tx.view, (service for service in there if service.id in changed))
         if request.prune:

@@ -7,7 +7,13 @@ from dataclasses import replace
 
 from manager.control import query
 from manager.orchestrator.volume_migration import begun, left_behind, together, users
-from manager.orchestrator.volume_replication import copy_on, started_from_copy, too_few, with_new_series
+from manager.orchestrator.volume_replication import (
+    consistency_group,
+    copy_on,
+    started_from_copy,
+    too_few,
+    with_new_series,
+)
 from manager.planner import Transaction
 from manager.scheduler.filters import node_reason
 from manager.scheduler.volume_affinity import leaving, roams, spread_out, waiting_for_volume, writers
@@ -17,12 +23,17 @@ from pyswarm.objects import SLOT_OF_LABEL, Node, Service, Volume, VolumeMove
 from pyswarm.specs import Mount, VolumeSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
+from pyswarm.status.volume_state import SLOW_FREEZE, lacks_reflinks
 from pyswarm.status.wording import advice
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     """Say which node has the volume's data; "" for none: it begins anew. NotFound when there is no such node."""
     node_id = query.find(tx.view, "node", node).id if node else ""
+    if copy_on(volume, node_id) is not None:  # a manual failover takes the whole group
+        for other in consistency_group(tx.view, volume):
+            if other.id != volume.id and copy_on(other, node_id) is not None:
+                tx.put(started_from_copy(other, node_id))
     moved = started_from_copy(volume, node_id) if node_id and node_id != volume.node_id else volume
     changed = replace(
         moved, node_id=node_id, scattered=False, anywhere=not node_id, move=None, trouble="", move_reason=None
@@ -76,14 +87,20 @@ def ask_for_backup(tx: Transaction, volume: Volume) -> Volume:
     return asked
 
 
-def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) -> Volume:
-    """Let the volume go on from a backup: on a node, or its home, or where its services can run. Tasks that have it go
-    on until the backup has come. Raises Conflict when there are no backups, or no such node takes these tasks."""
+def restore_volume(
+    tx: Transaction, volume: Volume, snapshot: str, node: str, *, only: bool = False
+) -> Volume:
+    """Restore a backup of the volume and, unless `only`, the backups of its consistency group from the same moment: on
+    the given node, else the home, else a node where the services can run. Tasks keep running until the backups have
+    been fetched. Raises Conflict when there are no backups, or no such node takes these tasks."""
     name = volume.spec.name
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(name))
-    if volume.move is not None and not volume.move.snapshot:
-        raise Conflict(f"volume {name} is on its way to another node: restore it when it is there")
+    group = [volume] if only else [v for v in consistency_group(tx.view, volume) if v.spec.backup is not None]
+    if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
+        raise Conflict(
+            f"volume {moving.spec.name} is on its way to another node: restore it when it is there"
+        )
     wanted = query.find(tx.view, "node", node).id if node else volume.node_id
     fitting = _fitting(tx.view, volume)
     to = tx.view.get(Node, wanted) or next(iter(fitting), None)
@@ -95,15 +112,18 @@ def restore_volume(tx: Transaction, volume: Volume, snapshot: str, node: str) ->
         raise Conflict(f"{refused}: it is {reason}; name another one with --node")
     if fitting and to not in fitting:  # after the loss of all machines none fits, and the data come first
         raise Conflict(f"{refused}: its services may not run there, but on {fitting[0].description.hostname}")
-    if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, [volume], to)):
+    if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, group, to)):
         raise Conflict(f"{refused}: {reason}")
-    phase = "copying" if in_use and not leaving(volume) else "stopping"
+    # A group always fetches first, so that no volume is replaced unless all backups are there.
+    phase = "copying" if len(group) > 1 or (in_use and not leaving(volume)) else "stopping"
     move = VolumeMove(to=to.id, group=volume.id, phase=phase, since=tx.now, snapshot=snapshot)
-    restored = replace(
-        volume, node_id=volume.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False
-    )
-    tx.put(restored)
-    return restored
+    for each in group:
+        tx.put(
+            replace(
+                each, node_id=each.node_id or to.id, move=move, trouble="", move_reason=None, anywhere=False
+            )
+        )
+    return tx.view.get(Volume, volume.id) or volume
 
 
 def _fitting(view: View, volume: Volume) -> list[Node]:
@@ -177,3 +197,32 @@ def _note(view: View, service: Service, mount: Mount) -> str:
             "service each task"
         )
     return ""
+
+
+def notes_on_protection(view: View, specs: Iterable[VolumeSpec]) -> list[str]:
+    """Return deploy warnings for protected volumes: groups that are only partly covered, and long freezes."""
+    found = (view.by_name(Volume, spec.name) for spec in specs if spec.copies > 1 or spec.backup is not None)
+    notes = (note for volume in found if volume is not None for note in _protection_notes(view, volume))
+    return list(dict.fromkeys(notes))
+
+
+def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
+    spec, group = volume.spec, consistency_group(view, volume)
+    for other in (each.spec for each in group if writers(view, each.spec.name)):
+        for what, has, lacks in (
+            ("copies", spec.copies > 1, other.copies <= 1),
+            ("backup", spec.backup is not None, other.backup is None),
+        ):
+            if has and lacks:
+                yield f"volume {other.name} has no {what}, although it is used together with {spec.name}"
+    home = view.get(Node, volume.node_id)
+    nodes = [home] if home is not None else _fitting(view, volume)
+    slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})
+    if slow:
+        names = ", ".join(
+            each.spec.name for each in group if each.spec.copies > 1 or each.spec.backup is not None
+        )
+        yield (
+            f"volume {names}: {' and '.join(slow)} cannot clone files, so each copy or backup freezes the service "
+            f"{SLOW_FREEZE}. `pyswarm why {group[0].spec.name}` shows the measured time"
+        )

@@ -8,19 +8,21 @@ never two that write. What the former home has stays there: see `node_agent.volu
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from manager.orchestrator.config_gc import versions
-from manager.orchestrator.volume_migration import refuges, together, users
+from manager.orchestrator.volume_migration import refuges, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Node, NodeState, Reason, Secret, TaskState, Volume, VolumeBackups, VolumeCopy
-from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL
+from pyswarm.specs import COPY_EVERY, STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import copy_failure, reason, same, with_copy_failure
+from pyswarm.status.reasons import backup_failure, copy_failure, reason, same, with_copy_failure
 from pyswarm.status.tasks import holds_resources
+from pyswarm.validation.volume_groups import failover_obstacle, group_of, unfenced
 
 RETRY_COPY = 60.0
 """Seconds at most before a copy that came to nothing is tried again."""
@@ -34,12 +36,15 @@ PROVISIONAL = 48 * 3600.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Due:
-    """A copy that is to be made, or brought up to date."""
+    """Volumes of one consistency group whose replicas on a node are to be made or refreshed."""
 
-    volume: Volume
+    volumes: Sequence[Volume]
     node_id: str
-    known: str = ""
-    """The pass that the node has already."""
+
+    @property
+    def last(self) -> float:
+        """The moment of the oldest of these replicas; 0 if one is missing."""
+        return min(_age(volume, self.node_id) for volume in self.volumes)
 
 
 @dataclass(slots=True)
@@ -91,11 +96,26 @@ class VolumeFailover:
             if fenced_at > now:  # also for a node removed by force: it may still be running
                 plan.wake_at(key, fenced_at)
                 continue
-            group = together(view, volume)
+            group = consistency_group(view, volume)
+            if not _fenced_by(view, group, volume):
+                continue
             for each in _gone_on(view, group):
                 plan.put(each)
                 settled.add(each.id)
         return plan
+
+
+def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
+    """Return whether every writer of the group has been stopped once this volume's `failover` time is over. A service
+    is stopped by the shortest time among its own volumes."""
+    limit = volume.spec.failover or 0.0
+    in_time = [
+        each
+        if (each.spec.failover or 0.0) <= limit
+        else replace(each, spec=replace(each.spec, failover=None))
+        for each in group
+    ]
+    return not any(unfenced(in_time, partial(_services_with, view)))
 
 
 def _gone_on(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
@@ -134,30 +154,57 @@ def started_from_copy(volume: Volume, node_id: str) -> Volume:
     )
 
 
-def due(view: View, now: float) -> Agenda:
-    """What is to be done about the copies of all volumes."""
-    agenda = Agenda()
+def consistency_group(view: View, volume: Volume) -> Sequence[Volume]:
+    """Return the volumes that are replicated, backed up, failed over and restored together with this one."""
+    return group_of(volume, partial(view.by_name, Volume), partial(_services_with, view))
+
+
+def _services_with(view: View, name: str) -> Iterable[ServiceSpec]:
+    return (service.spec for service in view.services_with_volume(name) if not service.pending_delete)
+
+
+def groups(view: View, wanted: Callable[[Volume], bool]) -> Iterable[Sequence[Volume]]:
+    """Yield the `wanted` members of each consistency group that has any."""
+    seen: set[str] = set()
     for volume in view.volumes():
-        if volume.spec.copies <= 1 or volume.move is not None:
+        if volume.id not in seen and wanted(volume):
+            members = [each for each in consistency_group(view, volume) if wanted(each)]
+            seen.update(each.id for each in members)
+            yield members
+
+
+def due(view: View, now: float) -> Agenda:
+    """Return the replicas to make now, and the records to correct. A group follows its shortest `every`."""
+    agenda = Agenda()
+    for group in groups(view, lambda volume: volume.spec.copies > 1):
+        if any(volume.move is not None for volume in group):
             continue
-        nodes = wanted_on(view, volume)
-        if not same(failure := _failure(volume, nodes), copy_failure(volume)):
-            agenda.misreported.append(with_copy_failure(volume, failure, now))
-        if nodes is None or not view.is_ready(volume.node_id):
+        nodes = _replica_nodes(view, group)
+        for volume in group:
+            if not same(failure := _failure(view, volume, nodes), copy_failure(volume)):
+                agenda.misreported.append(with_copy_failure(volume, failure, now))
+        if nodes is None or not view.is_ready(group[0].node_id):
             continue
-        if _beginning(view, volume):
+        if any(_beginning(view, volume) for volume in group):
             agenda.look_at(now + BEGINNING)
             continue
-        if len(nodes) < volume.spec.copies - 1:  # any task that ends may make room
-            agenda.look_at(now + pause(volume))
-        for node_id in nodes:
-            copy = copy_on(volume, node_id)
-            when = copy.at + (volume.spec.every or COPY_EVERY) if copy is not None else 0.0
-            if when <= now:
-                agenda.copies.append(Due(volume=volume, node_id=node_id, known=copy.known if copy else ""))
+        if len(nodes) < max(volume.spec.copies for volume in group) - 1:  # any task that ends may make room
+            agenda.look_at(now + min(map(pause, group)))
+        for rank, node_id in enumerate(nodes, 1):
+            volumes = [volume for volume in group if volume.spec.copies > rank]
+            if (when := _next_copy(volumes, node_id)) <= now:
+                agenda.copies.append(Due(volumes=volumes, node_id=node_id))
             else:
                 agenda.look_at(when)
     return agenda
+
+
+def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
+    """Return when the replicas on a node are due: at once if one is missing or they are of different moments."""
+    moments = {_age(volume, node_id) for volume in volumes}
+    if len(moments) > 1 or not all(copy_on(volume, node_id) for volume in volumes):
+        return 0.0
+    return moments.pop() + min(volume.spec.every or COPY_EVERY for volume in volumes)
 
 
 def _beginning(view: View, volume: Volume) -> bool:
@@ -172,34 +219,40 @@ def pause(volume: Volume) -> float:
     return min(RETRY_COPY, volume.spec.every or COPY_EVERY)
 
 
-def backups_due(view: View, now: float) -> tuple[Sequence[Volume], float]:
-    """The volumes to be backed up now, and when the next one is due (infinity for never)."""
-    found: list[Volume] = []
+def backups_due(view: View, now: float) -> tuple[Sequence[Sequence[Volume]], float]:
+    """Return the groups to back up now, and when the next one is due (infinity for never). A group is due when any of
+    its volumes is."""
+    found: list[Sequence[Volume]] = []
     soonest = math.inf
-    for volume in view.volumes():
-        backup, done = volume.spec.backup, volume.backups
-        if backup is None or not view.is_ready(volume.node_id) or volume.move is not None:
+    for group in groups(view, lambda volume: volume.spec.backup is not None):
+        if not view.is_ready(group[0].node_id) or any(volume.move is not None for volume in group):
             continue
-        every = min(backup.every, RETRY_BACKUP) if done.trouble else backup.every
-        when = done.tried + every if backup.every else math.inf
-        if backup.every and not done.tried and not done.asked and _beginning(view, volume):
-            soonest = min(soonest, now + BEGINNING)
-        elif done.asked > done.tried or when <= now:
-            found.append(volume)
+        when = min(_backup_time(view, volume, now) for volume in group)
+        if when <= now:
+            found.append(group)
         else:
             soonest = min(soonest, when)
     return found, soonest
 
 
-def next_backup(volume: Volume, now: float) -> VolumeBackups:
-    """Return the volume's backup status for an attempt that starts now. A backup that a user asks for is never
+def _backup_time(view: View, volume: Volume, now: float) -> float:
+    backup, done = volume.spec.backup, volume.backups
+    if done.asked > done.tried:
+        return now
+    if backup is None or not backup.every:
+        return math.inf
+    if not done.tried and _beginning(view, volume):
+        return now + BEGINNING
+    return done.tried + (min(backup.every, RETRY_BACKUP) if backup_failure(done) else backup.every)
+
+
+def next_backup(volume: Volume, now: float, *, asked: bool = False) -> VolumeBackups:
+    """Return the volume's backup status for an attempt that starts now. A backup that a user `asked` for is never
     provisional, nor is one of a volume that was already backed up before series existed."""
     done = volume.backups
     if not done.series:
         done = replace(done, series=volume.id, provisional_until=0.0 if done.snapshot else now + PROVISIONAL)
-    if done.asked > done.tried:
-        done = replace(done, provisional_until=0.0)
-    return replace(done, tried=now)
+    return replace(done, tried=now, provisional_until=0.0 if asked else done.provisional_until)
 
 
 def with_new_series(volume: Volume, series: str, now: float) -> Volume:
@@ -211,17 +264,19 @@ def with_new_series(volume: Volume, series: str, now: float) -> Volume:
     )
 
 
-def wanted_on(view: View, volume: Volume) -> Sequence[str] | None:
-    """The nodes that are to have copies: where one is already, if it can go on from there, then others. None for a
-    volume that is to have none, or has no home."""
-    home = view.get(Node, volume.node_id)
-    if home is None or volume.spec.copies <= 1:
+def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
+    """Return the nodes that are to hold a group's replicas, those that already hold the most first. A volume with fewer
+    `copies` uses the first ones. None if the group has no home."""
+    home = view.get(Node, group[0].node_id)
+    if home is None:
         return None
     able = [
-        node.id for node in refuges(view, together(view, volume), home) if not _in_use(view, volume, node)
+        node.id
+        for node in refuges(view, consistency_group(view, group[0]), home)
+        if not any(_in_use(view, volume, node) for volume in group)
     ]
-    present = [copy.node_id for copy in volume.copies if copy.node_id in able]
-    return list(dict.fromkeys([*present, *able]))[: volume.spec.copies - 1]
+    able.sort(key=lambda node_id: -sum(copy_on(volume, node_id) is not None for volume in group))
+    return able[: max(volume.spec.copies for volume in group) - 1]
 
 
 def _in_use(view: View, volume: Volume, node: Node) -> bool:
@@ -231,28 +286,36 @@ def _in_use(view: View, volume: Volume, node: Node) -> bool:
 
 def too_few(view: View, volume: Volume) -> Reason | None:
     """Return why a volume has fewer or older copies than it should; None if it has all of them."""
-    return _failure(volume, wanted_on(view, volume))
+    if volume.spec.copies <= 1:
+        return None
+    group = [each for each in consistency_group(view, volume) if each.spec.copies > 1]
+    return _failure(view, volume, _replica_nodes(view, group))
 
 
-def _failure(volume: Volume, nodes: Sequence[str] | None) -> Reason | None:
+def _failure(view: View, volume: Volume, nodes: Sequence[str] | None) -> Reason | None:
     if nodes is None:
         return None
-    if missing := volume.spec.copies - 1 - len(nodes):
+    if (missing := volume.spec.copies - 1 - len(nodes)) > 0:
         return reason(Code.COPIES_MISSING, count=missing)
-    return None if _lacks_nodes(volume) else copy_failure(volume)
+    if (failure := copy_failure(volume)) is not None and not _is_structural(volume):
+        return failure
+    if volume.spec.failover is None:
+        return None
+    obstacle = failover_obstacle(consistency_group(view, volume), partial(_services_with, view))
+    return reason(Code.FAILOVER_BLOCKED, detail=obstacle) if obstacle else None
 
 
-def _lacks_nodes(volume: Volume) -> bool:
-    """Return whether the recorded reason is a lack of nodes for copies, rather than a failed copy."""
+def _is_structural(volume: Volume) -> bool:
+    """Return whether the recorded reason is one that a successful copy does not resolve."""
     failure = copy_failure(volume)
-    return failure is not None and failure.code == Code.COPIES_MISSING
+    return failure is not None and failure.code in (Code.COPIES_MISSING, Code.FAILOVER_BLOCKED)
 
 
 def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
     """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
     copied = replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)])
-    return copied if _lacks_nodes(volume) else with_copy_failure(copied, None)
+    return copied if _is_structural(volume) else with_copy_failure(copied, None)
 
 
 def backup_secret(view: View, volume: Volume) -> Secret | None:

@@ -24,6 +24,8 @@ from pyswarm.api.node_commands import (
     DigestVolume,
     DiscardVolume,
     EnsureImage,
+    MakeSpace,
+    MeasureVolume,
     NodeRequest,
     ReceiveVolume,
     RemoveVolume,
@@ -100,11 +102,26 @@ def data_path_of(view: View, node_id: str) -> str:
     return f"{address}:{cluster.spec.data_path_port}"
 
 
+def is_current(view: View, node_id: str) -> bool:
+    """Return whether the node's agent can transfer blocks and handle several volumes at once (0.3.0 or later)."""
+    node = view.node(node_id)
+    return node is not None and bool(node.description.volume_filesystem)
+
+
+def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> Copy:
+    """Return the transfer of a volume from its home to another node."""
+    blocks = is_current(view, volume.node_id) and is_current(view, target)
+    return Copy(broker, volume.spec.name, volume.node_id, target, data_path_of(view, target), blocks=blocks)
+
+
 class Copy:
     """A volume's way from `source` to `target`, which are node ids."""
 
-    def __init__(self, broker: LogBroker, name: str, source: str, target: str, at: str = "") -> None:
-        """`at` is where the source may reach the target."""
+    def __init__(
+        self, broker: LogBroker, name: str, source: str, target: str, at: str = "", *, blocks: bool = False
+    ) -> None:
+        """`at` is where the source may reach the target; `blocks` is whether both can transfer changed blocks."""
+        self._blocks = blocks
         self.name = name
         self._at = at
         self._broker = broker
@@ -125,22 +142,44 @@ class Copy:
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
         """Make the copy one of a moment, while the volume is in use: those who have it stand still for that."""
         await self._bring(number, since, still_of(spec))
+        return await self._checked(number)
+
+    async def send_staged(self, number: str, since: str) -> str:
+        """Transfer the pass that the source has staged; see `GroupCopy`."""
+        await self._bring(number, since, staged=True)
+        return await self._checked(number)
+
+    async def _checked(self, number: str) -> str:
         if not await self._alike(DigestVolume(name=self.name, of=number), links=False):
             raise Conflict(
                 "the copy is not like the volume: something wrote to it that no container here has"
             )
         return number
 
-    async def _bring(self, number: str, since: str, still: Still | None = None) -> None:
+    async def _bring(
+        self, number: str, since: str, still: Still | None = None, *, staged: bool = False
+    ) -> None:
+        if self._blocks and not since:
+            size = await ask_node(self._broker, self.source, MeasureVolume(name=self.name))
+            await ask_node(self._broker, self._target, MakeSpace(name=self.name, size=size))
         send = SendVolume(
-            name=self.name, number=number, since=since, still=still, to=self._target, at=self._at
+            name=self.name,
+            number=number,
+            since=since,
+            still=still,
+            to=self._target,
+            at=self._at,
+            blocks=self._blocks,
+            staged=staged,
         )
-        receive = ReceiveVolume(name=self.name, number=number, since=since, source=self.source)
+        receive = ReceiveVolume(
+            name=self.name, number=number, since=since, source=self.source, blocks=self._blocks
+        )
         async with (
-            self._asked(self._target, receive, eof=False) as receiving,
-            self._asked(self.source, send) as sending,
+            converse(self._broker, self._target, receive, eof=False) as receiving,
+            converse(self._broker, self.source, send) as sending,
         ):
-            async with run_concurrently(_pass_on(sending, receiving), _result(receiving)) as (
+            async with run_concurrently(_pass_on(sending, receiving), result_of(receiving)) as (
                 passing,
                 taking,
             ):
@@ -155,7 +194,7 @@ class Copy:
         """Have the target fetch the task's image, so that its successor need not wait for it."""
         spec = task.spec.container
         asked = EnsureImage(reference=spec.image, policy=spec.pull_policy, auth=task.spec.registry_auth)
-        await self._ask(self._target, asked)
+        await ask_node(self._broker, self._target, asked)
 
     async def complete(self, *, links: bool = True) -> bool:
         """Whether both ends have the same files. A copy that grew out of a former one shares files with that, so that
@@ -165,7 +204,7 @@ class Copy:
     async def _alike(self, of_source: DigestVolume, *, links: bool) -> bool:
         arrived = DigestVolume(name=self.name, arriving=True, links=links)
         ours, theirs = await asyncio.gather(
-            self._ask(self.source, of_source), self._ask(self._target, arrived)
+            ask_node(self._broker, self.source, of_source), ask_node(self._broker, self._target, arrived)
         )
         return ours == theirs
 
@@ -173,28 +212,31 @@ class Copy:
         """Make the copy the volume that the target's tasks find; `copied` is the moment that it is of, if it stays a
         copy. Returns the name of the volume that is kept of what the target had, "" for none."""
         asked = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
-        return (await self._ask(self._target, asked)).get("kept", "")  # older agents say nothing
+        return (await ask_node(self._broker, self._target, asked)).get("kept", "")  # older agents say nothing
 
     async def stay(self, labels: Mapping[str, str], now: float) -> None:
         """Keep what the source has as a copy, now that the volume is at home elsewhere."""
-        await self._ask(self.source, SettleVolume(name=self.name, labels=dict(labels), copied=now))
+        await ask_node(
+            self._broker, self.source, SettleVolume(name=self.name, labels=dict(labels), copied=now)
+        )
 
     async def clear(self) -> None:
         """Remove what the source has, now that it is at home elsewhere."""
-        await self._ask(self.source, RemoveVolume(name=self.name, force=True, moved=True))
+        await ask_node(self._broker, self.source, RemoveVolume(name=self.name, force=True, moved=True))
 
     async def discard(self) -> None:
         """Remove what the target has got so far, and the source's notes on what was sent."""
         for node in (self._target, self.source):
-            await self._ask(node, DiscardVolume(name=self.name))
+            await ask_node(self._broker, node, DiscardVolume(name=self.name))
 
-    async def back_up(self, asked: BackUpVolume) -> str:
-        """Have the source make a backup; its id."""
-        return (await self._ask(self.source, asked))["snapshot"]
+    async def discard_incoming(self) -> None:
+        """Remove what the target has got since its last complete replica."""
+        await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
     async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> str:
         """Have the target fetch a backup, and return its series."""
-        restored = await self._ask(
+        restored = await ask_node(
+            self._broker,
             self._target,
             RestoreVolume(
                 name=asked.name, to=asked.to, secret=asked.secret, snapshot=snapshot, number=number
@@ -202,17 +244,28 @@ class Copy:
         )
         return restored.get("series", "")  # agents before 0.3.0 report none
 
-    async def _ask(self, node: str, asked: NodeRequest[Answer]) -> Answer:
-        async with self._asked(node, asked) as conversation:
-            return await _result(conversation)
 
-    @asynccontextmanager
-    async def _asked(
-        self, node: str, asked: NodeRequest[Any], *, eof: bool = True
-    ) -> AsyncGenerator[Conversation]:
-        demand = Demand(id="", command=asked.command(node, eof=eof))
-        async with self._broker.ask(node, demand, DEPTH) as conversation:
-            yield conversation
+async def ask_node(broker: LogBroker, node: str, asked: NodeRequest[Answer]) -> Answer:
+    """Return an agent's answer, or raise its error."""
+    async with converse(broker, node, asked) as conversation:
+        return await result_of(conversation)
+
+
+@asynccontextmanager
+async def converse(
+    broker: LogBroker, node: str, asked: NodeRequest[Any], *, eof: bool = True
+) -> AsyncGenerator[Conversation]:
+    """Start a command on an agent. Leaving the block cancels it."""
+    async with broker.ask(node, Demand(id="", command=asked.command(node, eof=eof)), DEPTH) as conversation:
+        yield conversation
+
+
+async def first_data(conversation: Conversation) -> bytes:
+    """Return the first piece of data that an agent sends, or raise its error."""
+    async for answer in conversation.answers():
+        if answer.reply is not None and not _final(answer.reply) and answer.reply.kind == "data":
+            return answer.reply.data
+    raise Unavailable(f"node {conversation.node_id} broke off")
 
 
 async def _pass_on(sending: Conversation, receiving: Conversation) -> None:
@@ -226,7 +279,7 @@ async def _pass_on(sending: Conversation, receiving: Conversation) -> None:
     raise Unavailable(f"node {sending.node_id} broke off")
 
 
-async def _result(conversation: Conversation) -> Any:
+async def result_of(conversation: Conversation) -> Any:
     async for answer in conversation.answers():
         if answer.reply is not None and _final(answer.reply):
             return json.loads(answer.reply.text)

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import logging
 import math
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 
@@ -18,17 +18,22 @@ from manager.orchestrator.volume_migration import users
 from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
-from manager.volumes.copy import Copy, backup_of, data_path_of, kept_volume
+from manager.volumes.backups import list_request
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume
 from manager.volumes.work import VolumeWork
-from pyswarm.concurrency import Background
+from pyswarm.api.node_commands import ListBackups
+from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
+from pyswarm.status.backups import choose_group
 
 log = logging.getLogger(__name__)
 
 SHORT = 1.0
 """Seconds: a pass that takes less leaves so little that the services may be stopped for it."""
 MOST_PASSES = 5
+REPOSITORY_WAIT = 30.0
+"""Seconds that a restore waits for a backup to the same repository."""
 RETRY = 2.0
 """Seconds before a pass that broke off is made again."""
 
@@ -49,7 +54,7 @@ class VolumeMover(VolumeWork):
                 self._news.clear()
                 for volume in await self._controller.read(to_copy):
                     if volume.id not in self._working:
-                        self._start(group, volume, self._carry_on(volume))
+                        self._start(group, [volume], self._carry_on(volume))
                 await self._news.wait()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
@@ -86,11 +91,9 @@ class VolumeMover(VolumeWork):
 
     async def _done(self, volume: Volume, move: VolumeMove) -> VolumeMove:
         """The move when the work of its phase is done; as it was when that broke off."""
-        at = await self._controller.read(lambda view: data_path_of(view, move.to))
-        copy = Copy(self._broker, volume.spec.name, volume.node_id, move.to, at)
+        copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
-            alone = self._repository(volume) if move.snapshot else contextlib.nullcontext()
-            async with alone, self._turns, self._locks[volume.id]:
+            async with self._reading(volume) if move.snapshot else self._turns, self._locks[volume.id]:
                 if move.phase == "copying":
                     return await self._ahead(copy, volume, move)
                 return await self._rest(copy, volume, move)
@@ -102,12 +105,25 @@ class VolumeMover(VolumeWork):
             log.warning("volume %s cannot be moved: %s", copy.name, error)
             return replace(move, error=str(error) or type(error).__name__)
 
+    @contextlib.asynccontextmanager
+    async def _reading(self, volume: Volume) -> AsyncGenerator[None]:
+        """Keep the volume's repository from being pruned during a restore, but do not wait long for a backup that
+        holds it. A restore takes no turn: one that hangs must not hold up moves."""
+        lock = self._locks[volume.spec.backup.to if volume.spec.backup is not None else ""]
+        held = await within(REPOSITORY_WAIT, lock.acquire())
+        try:
+            yield
+        finally:
+            if held:
+                lock.release()
+
     async def _ahead(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
         """Copy while the volume is in use, until a next pass would have little to bring, or as much as the last one."""
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
             with contextlib.suppress(PyswarmError):  # then the task says so when it comes
                 await copy.prepare(task)
         if move.snapshot:
+            move = replace(move, backup=await self._choose_backup(volume, move))
             await self._fetch(copy, volume, move)
             return replace(move, phase="copied")
         there = copy_on(volume, move.to)
@@ -138,7 +154,21 @@ class VolumeMover(VolumeWork):
     async def _fetch(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         """Fetch the backup next to the volume, unless this move already did, and return its series."""
         arguments = await self._controller.read(lambda view: backup_of(view, volume, self._unseal))
-        return await copy.restore(arguments, move.snapshot, f"{move.snapshot} {move.since}")
+        return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
+
+    async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
+        """Return the id of this volume's backup from the moment that its group is restored to; "" for a single volume.
+        Every member comes to the same moment, since none is backed up meanwhile."""
+
+        def requests(view: View) -> Mapping[str, ListBackups]:
+            group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
+            return {v.id: list_request(view, v, self._unseal) for v in group} if len(group) > 1 else {}
+
+        asked = await self._controller.read(requests)
+        if move.group not in asked:
+            return ""
+        backups = {each.name: await ask_node(self._broker, move.to, each) for each in asked.values()}
+        return choose_group(backups, asked[move.group].name, move.snapshot)[volume.spec.name]["id"]
 
     async def _last(self, copy: Copy, volume: Volume, move: VolumeMove) -> str:
         known = await copy.bring(self._ids.new_id(), move.known)

@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from abc import ABC, abstractmethod
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
-from manager.volumes.copy import Locks
+from manager.planner import Transaction
+from manager.state import Changed, View
+from manager.volumes.copy import Locks, kept_volume
 from pyswarm.clock import Clock, IdSource
-from pyswarm.objects import Volume
+from pyswarm.concurrency import within
+from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.objects import Node, NodeState, Volume
 
+POLL = 60.0
+"""Seconds between checks of what is due when nothing changes."""
 AT_ONCE = 2
 """Volumes that are copied at a time."""
 
@@ -32,17 +40,93 @@ class VolumeWork:
         init=False, default_factory=dict[str, "asyncio.Task[None]"]
     )
 
-    def _start(self, group: asyncio.TaskGroup, volume: Volume, work: Coroutine[None, None, None]) -> None:
-        """The volume is free for other work when this has ended, also if it is cancelled before it begins."""
+    def _start(
+        self, group: asyncio.TaskGroup, volumes: Sequence[Volume], work: Coroutine[None, None, None]
+    ) -> None:
+        """The volumes are free for other work when this has ended, also if it is cancelled before it begins."""
 
         def ended(_: object) -> None:
-            del self._working[volume.id]
+            for volume in volumes:
+                del self._working[volume.id]
             self._news.set()
 
-        self._working[volume.id] = group.create_task(work)
-        self._working[volume.id].add_done_callback(ended)
+        task = group.create_task(work)
+        self._working.update((volume.id, task) for volume in volumes)
+        task.add_done_callback(ended)
 
-    def _repository(self, volume: Volume) -> asyncio.Lock:
-        """Held by whoever works with the place of the volume's backups. Two who make a repository there at the same
-        time spoil it for good, and nobody else may have it while old backups are removed."""
-        return self._locks[volume.spec.backup.to if volume.spec.backup is not None else ""]
+    def _idle(self, volumes: Sequence[Volume]) -> bool:
+        return not any(volume.id in self._working for volume in volumes)
+
+    @asynccontextmanager
+    async def _holding(self, keys: Iterable[str]) -> AsyncGenerator[None]:
+        """Hold the locks of several volumes or repositories. Sorting prevents deadlocks."""
+        async with AsyncExitStack() as stack:
+            for key in sorted(set(keys)):
+                await stack.enter_async_context(self._locks[key])
+            yield
+
+
+@dataclass(eq=False)
+class ScheduledWork(VolumeWork, ABC):
+    """Work on volumes that comes due from time to time. A volume that begins to move is left to `VolumeMover`."""
+
+    async def run(self) -> None:
+        """Find what is due, and do it."""
+        self._controller.observe(self._observe)
+        async with asyncio.TaskGroup() as group:
+            while True:
+                self._news.clear()
+                seconds = await self._start_due(group)
+                await within(min(POLL, max(seconds, 0.1)), self._news.wait())
+
+    @abstractmethod
+    async def _start_due(self, group: asyncio.TaskGroup) -> float:
+        """Start what is due, and return the seconds until more is."""
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        for change in changes:
+            if isinstance(change.obj, Node) and _ready(change.after) != _ready(change.before):
+                self._news.set()
+            if isinstance(change.obj, Volume):
+                self._news.set()
+                before, after = change.of(Volume)
+                leaves = after is None or after.move is not None or (before or after).node_id != after.node_id
+                if leaves and (work := self._working.get(change.obj.id)) is not None:
+                    work.cancel()
+
+    async def _record(
+        self,
+        volumes: Sequence[Volume],
+        change: Callable[[Volume], Volume],
+        node_id: str = "",
+        kept: Mapping[str, str] | None = None,
+    ) -> None:
+        """Change the records in one transaction, unless their home has changed. `kept` names, by volume, the data that
+        the node has kept as volumes of their own."""
+
+        def write(tx: Transaction) -> None:
+            for volume in volumes:
+                now = tx.view.get(Volume, volume.id)
+                if now is not None and now.node_id == volume.node_id and change(now) != now:
+                    tx.put(change(now))
+                if kept and (name := kept[volume.spec.name]):
+                    tx.put(kept_volume(tx.view.new_id(), volume, name, node_id))
+
+        with suppress(Conflict, Unavailable):  # the next leader does the work again
+            await self._controller.submit(write)
+
+    async def _describe(self, error: PyswarmError) -> str:
+        """Return the error's text with host names in place of node ids."""
+
+        def describe(view: View) -> str:
+            text = str(error) or type(error).__name__
+            for node in view.nodes():
+                text = text.replace(node.id, view.hostname(node.id))
+            return text
+
+        return await self._controller.read(describe)
+
+
+def _ready(node: object) -> bool:
+    return isinstance(node, Node) and node.status.state == NodeState.READY

@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import asdict
 from typing import Any
 
 from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.storage.task_storage import Storage
-from node_agent.volumes.backup import Repository
+from node_agent.volumes import disk
+from node_agent.volumes.backup import BackupJob, is_missing
 from node_agent.volumes.copy import TAR
 from node_agent.volumes.freeze import FreezeHooks
 from node_agent.volumes.peer_transfer import Target
+from node_agent.volumes.restic import Repository
 from node_agent.volumes.store import LocalVolume
 from node_agent.volumes.uses import VolumeUse
 from pyswarm.api import node_commands as ask
 from pyswarm.clock import SystemClock, rfc3339
 from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.errors import Invalid, NotFound
 from pyswarm.objects import Task
 from pyswarm.status.tasks import running
 
@@ -45,6 +48,10 @@ class VolumeCommands:
             **on(ask.ListTrash, self._list_trash),
             **on(ask.RestoreTrash, self._restore_trash),
             **on(ask.DeleteTrash, self._delete_trash),
+            **on(ask.MeasureVolume, self._measure),
+            **on(ask.MakeSpace, self._make_space),
+            **on(ask.SnapshotVolumes, self._snapshot),
+            **on(ask.SettleVolumes, self._settle_group),
             **on(ask.SendVolume, self._send),
             **on(ask.ReceiveVolume, self._receive),
             **on(ask.DigestVolume, self._digest),
@@ -53,6 +60,9 @@ class VolumeCommands:
             **on(ask.SaveVolume, self._save),
             **on(ask.LoadVolume, self._load),
             **on(ask.BackUpVolume, self._back_up),
+            **on(ask.BackUpVolumes, self._back_up_group),
+            **on(ask.ListBackups, self._list_backups),
+            **on(ask.VerifyBackup, self._verify),
             **on(ask.RestoreVolume, self._restore),
         }
 
@@ -109,11 +119,33 @@ class VolumeCommands:
 
     # ------------------------------------------------------------------------------ moving
 
+    async def _measure(self, asked: ask.MeasureVolume, exchange: Exchange) -> int:
+        return await disk.usage(self._storage.moves.data(asked.name))
+
+    async def _make_space(self, asked: ask.MakeSpace, exchange: Exchange) -> ask.Nothing:
+        await self._storage.moves.make_space(asked.name, asked.size)
+        return {}
+
+    async def _snapshot(self, asked: ask.SnapshotVolumes, exchange: Exchange) -> ask.Nothing:
+        hooks = {name: _quieting(still) for name, still in asked.hooks.items()}
+        async with self._storage.moves.snapshot(
+            asked.number, asked.since, hooks, blocks=asked.blocks
+        ) as frozen:
+            await exchange.send(str(frozen).encode())
+            async for _ in exchange.parts():
+                pass
+        return {}
+
+    async def _settle_group(self, asked: ask.SettleVolumes, exchange: Exchange) -> Mapping[str, str]:
+        return await self._storage.moves.settle_group(asked.labels, asked.copied)
+
     async def _send(self, asked: ask.SendVolume, exchange: Exchange) -> ask.Nothing:
         still = None if asked.still is None else _quieting(asked.still)
         to = Target(node=asked.to, at=asked.at) if asked.at else None
-        moves = self._storage.moves
-        async with aclosing(moves.send(asked.name, asked.number, asked.since, still, to=to)) as pieces:
+        sent = self._storage.moves.send(
+            asked.name, asked.number, asked.since, still, to=to, blocks=asked.blocks, staged=asked.staged
+        )
+        async with aclosing(sent) as pieces:
             async for part, data in pieces:
                 await exchange.send(data, part)
         return {}
@@ -121,9 +153,11 @@ class VolumeCommands:
     async def _receive(self, asked: ask.ReceiveVolume, exchange: Exchange) -> ask.Nothing:
         moves, parts = self._storage.moves, exchange.parts()
         if asked.source:
-            await moves.receive_from(asked.source, asked.name, asked.number, asked.since, parts)
+            await moves.receive_from(
+                asked.source, asked.name, asked.number, asked.since, parts, blocks=asked.blocks
+            )
         else:
-            await moves.receive(asked.name, asked.number, asked.since, parts)
+            await moves.receive(asked.name, asked.number, asked.since, parts, blocks=asked.blocks)
         return {}
 
     async def _digest(self, asked: ask.DigestVolume, exchange: Exchange) -> ask.Digest:
@@ -142,9 +176,12 @@ class VolumeCommands:
     # ------------------------------------------------------------------------------ backups
 
     async def _save(self, asked: ask.SaveVolume, exchange: Exchange) -> ask.Nothing:
-        async with aclosing(self._storage.moves.save(asked.name, _quieting(asked.still))) as pieces:
-            async for data in pieces:
-                await exchange.send(data)
+        moves = self._storage.moves
+        hooks = {name: _quieting(still) for name, still in {asked.name: asked.still, **asked.others}.items()}
+        archives = moves.backups.archive({name: moves.data(name) for name in hooks}, moves.hold(hooks))
+        async with aclosing(archives) as pieces:
+            async for name, data in pieces:
+                await exchange.send(data, name)
         return {}
 
     async def _load(self, asked: ask.LoadVolume, exchange: Exchange) -> ask.Settled:
@@ -153,11 +190,46 @@ class VolumeCommands:
         return {"kept": await self._storage.moves.settle(asked.name, asked.labels)}
 
     async def _back_up(self, asked: ask.BackUpVolume, exchange: Exchange) -> ask.BackedUp:
-        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name, series=asked.series)
-        snapshot = await self._storage.moves.back_up(
-            repository, _quieting(asked.still), asked.keep, provisional=asked.provisional
-        )
-        return {"snapshot": snapshot}
+        done = await self._back_up_group(ask.BackUpVolumes(volumes=(asked.arguments(),)), exchange)
+        if done["prune_error"]:
+            raise Invalid(done["prune_error"])
+        return {"snapshot": done["snapshots"][0]}
+
+    async def _back_up_group(self, asked: ask.BackUpVolumes, exchange: Exchange) -> ask.GroupBackedUp:
+        moves, volumes = self._storage.moves, [ask.read(ask.BackUpVolume, each) for each in asked.volumes]
+        jobs = [
+            BackupJob(
+                repository=Repository(to=each.to, secret=each.secret, volume=each.name, series=each.series),
+                data=moves.data(each.name),
+                keep=each.keep,
+                provisional=each.provisional,
+            )
+            for each in volumes
+        ]
+        freezes: list[float] = []
+        freeze = moves.hold({each.name: _quieting(each.still) for each in volumes}, freezes.append)
+        snapshots, errors = await moves.backups.save(jobs, freeze), list[str]()
+        for (
+            job
+        ) in jobs:  # only now: the backups of the previous moment stay until all volumes have a newer one
+            try:
+                await moves.backups.prune(job)
+            except Invalid as error:
+                errors.append(str(error))
+        return {"snapshots": snapshots, "freeze": sum(freezes), "prune_error": next(iter(errors), "")}
+
+    async def _list_backups(self, asked: ask.ListBackups, exchange: Exchange) -> Sequence[ask.Backup]:
+        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
+        try:
+            return await self._storage.moves.backups.list(repository)
+        except Invalid as error:
+            if is_missing(error):
+                raise NotFound(f"volume {asked.name}: no backup repository was found: {error}") from None
+            raise
+
+    async def _verify(self, asked: ask.VerifyBackup, exchange: Exchange) -> ask.Verified:
+        repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)
+        return await self._storage.moves.backups.verify(repository, asked.snapshot)
 
     async def _restore(self, asked: ask.RestoreVolume, exchange: Exchange) -> ask.Restored:
         repository = Repository(to=asked.to, secret=asked.secret, volume=asked.name)

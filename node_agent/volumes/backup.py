@@ -1,207 +1,204 @@
-"""A volume's backups, made and read by restic: encrypted, each one with what is new alone. Or all of it in an archive.
+"""Back up, list, verify and restore volumes with restic, or export them as tar archives.
 
-What is backed up is the volume as it is at one moment, which is put aside first: nobody stands still for the network.
+Volumes are first mirrored into a scratch directory at one moment, so that no container stays frozen for the network.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
-import os
-import re
-import shutil
 from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import aclosing, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from node_agent.volumes.copy import Still, VolumeReceiver, VolumeSender
+from node_agent.volumes import disk
+from node_agent.volumes.copy import MIRROR, Still, VolumeSender, mirror
+from node_agent.volumes.programs import shell
+from node_agent.volumes.restic import Repository, run_restic
 from node_agent.volumes.store import remove_tree
+from node_agent.volumes.trash import Trash
+from pyswarm.api.node_commands import Backup, Verified
+from pyswarm.clock import RandomIds
 from pyswarm.docker.time_parsing import parse_rfc3339
-from pyswarm.errors import Invalid, MissingProgram, NotFound
+from pyswarm.errors import Invalid, NotFound
 from pyswarm.specs import KEEP
+from pyswarm.status.backups import choose_backup
 
-_VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
-"""Those that restic reads, and those of Go's that bound its memory."""
-_TREE = "volume"
-"""The directory under which each backup has the volume."""
 _SERIES = "pyswarm:series="
 """Prefix of the tag that names a backup's series. No volume name contains a colon."""
+_CHECKSUM = "pyswarm:checksum="
+"""Prefix of the tag with the checksum of the content that restic was given."""
 _PROVISIONAL = "pyswarm:provisional"
 """Tag of a backup that `latest` skips: a new volume made it while older backups were waiting to be restored."""
+_CONTENT = r"""
+cd "$1"
+{
+    find . ! -type s -printf '%y %m %U %G %l %p\0' | sort -z --buffer-size=32M
+    find . -type f -print0 | sort -z --buffer-size=32M | xargs -0 -r b2sum -z
+} | b2sum --length=128
+"""
+"""Prints a checksum of all names, types, owners, modes, link targets and file contents."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Repository:
-    """Where a volume's backups are."""
+class BackupJob:
+    """One volume's part in a backup."""
 
-    to: str
-    secret: str = field(repr=False)
-    """Lines NAME=value for restic's environment."""
-    volume: str
-    series: str = ""
-    """See `pyswarm.objects.VolumeBackups.series`."""
-
-    @property
-    def own(self) -> tuple[str, ...]:
-        """restic's flags that mark this volume's backups, and choose them among others."""
-        return ("--host", "pyswarm", "--tag", self.volume)
-
-    def environment(self, cache: Path) -> Mapping[str, str]:
-        """Raises Invalid for a line that is none of restic's variables."""
-        found = {"PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"), "HOME": "/root"}
-        for number, line in enumerate(map(str.strip, self.secret.removeprefix("\ufeff").splitlines()), 1):
-            if not line or line.startswith("#"):
-                continue
-            name, equals, value = line.partition("=")
-            if not equals or not _VARIABLE.match(name):
-                raise Invalid(
-                    f"line {number} of the backup's secret is not NAME=value with a variable of restic's"
-                )
-            found[name] = value
-        if not any(name.startswith("RESTIC_PASSWORD") for name in found):
-            raise Invalid("the backup's secret has no RESTIC_PASSWORD, under which the backups are encrypted")
-        return {**found, "RESTIC_REPOSITORY": self.to, "RESTIC_CACHE_DIR": str(cache)}
+    repository: Repository
+    data: Path
+    keep: Mapping[str, str] = field(default_factory=dict[str, str])
+    provisional: bool = False
+    """The backup does not become the `latest` if another series has backups under the volume's name."""
 
 
 class VolumeBackups:
-    """restic on this node."""
+    """The backups of volumes, as this node reaches them."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, trash: Trash | None = None) -> None:
         """`root` is the directory of the node's volumes."""
         self._root = root
+        self._trash = trash
 
-    async def save(
-        self,
-        repository: Repository,
-        data: Path,
-        still: Still,
-        keep: Mapping[str, str],
-        *,
-        provisional: bool = False,
-    ) -> str:
-        """Back the volume up as it is at one moment, apply `keep` to its own series, and return the backup's id.
+    async def save(self, jobs: Sequence[BackupJob], still: Still) -> Sequence[str]:
+        """Back up volumes as of one moment, and return the ids. All get the same time, which is what pairs them."""
+        async with self._scratch(len(jobs)) as directories:
+            for job, directory in zip(jobs, directories, strict=True):
+                await self._prepare(job.repository, directory)  # an unreachable repository costs no freeze
+            await self._mirror([(job.data, each) for job, each in zip(jobs, directories, strict=True)], still)
+            moment = datetime.now(UTC)
+            return [
+                await self._upload(job, each, moment) for job, each in zip(jobs, directories, strict=True)
+            ]
 
-        A `provisional` backup does not become the `latest` if another series has backups under the volume's name.
-        """
-        async with self._room(repository.volume) as room:
-            await _put_aside(data, room, still)
-            await self._begin(repository, room)
-            tags = f"{repository.volume},{_SERIES}{repository.series}"
-            own = ("--host", "pyswarm", "--tag", tags)
-            if provisional and any(
-                _series(each) != repository.series for each in await self.list(repository)
-            ):
-                marks = ("--tag", _PROVISIONAL)
-            else:
-                marks = ()
-            # --force reads every file: a write through mmap can leave both size and mtime unchanged.
-            said = await self._run(repository, room, "backup", "--json", "--force", *own, *marks, _TREE)
-            last = json.loads(said.strip().splitlines()[-1])
-            if keep:
-                spans = [f"--keep-{span}={keep[span]}" for span in KEEP if span in keep]
-                await self._run(repository, room, "forget", *own, "--group-by", "host", *spans, "--prune")
-        return str(last["snapshot_id"])
+    async def _mirror(self, volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
+        if not await asyncio.to_thread(disk.has_reflinks, self._root):
+            need = sum([await disk.usage(data) for data, _ in volumes])
+            await disk.make_space(
+                self._root, need, "the backup's temporary copy on the home node", self._trash
+            )
+        await mirror(volumes, still)
 
-    async def archive(self, name: str, data: Path, still: Still) -> AsyncGenerator[bytes]:
-        """The volume as it is at one moment, as a tar archive."""
-        async with self._room(name) as room:
-            await _put_aside(data, room, still)
-            async with aclosing(VolumeSender(room / _TREE, room / "archive").send("1")) as pieces:
-                async for _, piece in pieces:
-                    yield piece
+    async def _upload(self, job: BackupJob, directory: Path, moment: datetime) -> str:
+        repository = job.repository
+        tags = ["--tag", _CHECKSUM + await _checksum(directory / MIRROR)]
+        if job.provisional and any(
+            each["series"] != repository.series for each in await self.list(repository)
+        ):
+            tags += ["--tag", _PROVISIONAL]
+        # --force reads every file: a write through mmap can leave both size and mtime unchanged.
+        options = (
+            "--json",
+            "--force",
+            f"--time={moment:%Y-%m-%d %H:%M:%S.%f}",
+            *_own_series(repository),
+            *tags,
+        )
+        output = await self._run(repository, directory, "backup", *options, MIRROR)
+        return str(json.loads(output.strip().splitlines()[-1])["snapshot_id"])
+
+    async def prune(self, job: BackupJob) -> None:
+        """Apply `keep` to the volume's own series."""
+        if spans := [f"--keep-{span}={job.keep[span]}" for span in KEEP if span in job.keep]:
+            chosen = (*_own_series(job.repository), "--group-by", "host")
+            await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
+
+    async def archive(self, volumes: Mapping[str, Path], still: Still) -> AsyncGenerator[tuple[str, bytes]]:
+        """Yield the tar archives of volumes as of one moment, one after the other: pairs of name and data."""
+        async with self._scratch(len(volumes)) as directories:
+            await self._mirror(list(zip(volumes.values(), directories, strict=True)), still)
+            for name, directory in zip(volumes, directories, strict=True):
+                async with aclosing(
+                    VolumeSender(directory / MIRROR, directory / "archive").send("1")
+                ) as pieces:
+                    async for _, piece in pieces:
+                        yield name, piece
 
     async def load(self, repository: Repository, snapshot: str, target: Path) -> str:
         """Restore a backup, or the `latest`, to `target` and return its series. Raises NotFound when there is none."""
-        async with self._room(repository.volume) as room:
-            chosen = await self._named(repository, snapshot)
-            await self._run(
-                repository, room, "restore", "--no-lock", chosen["id"], "--target", str(room), "--verify"
-            )
-            if not (room / _TREE).is_dir():
-                raise NotFound(f"volume {repository.volume}: the backup {snapshot!r} has nothing of it")
+        async with self._restored(repository, snapshot) as (backup, tree, _):
             await asyncio.to_thread(remove_tree, target)
             target.parent.mkdir(parents=True, exist_ok=True)
-            (room / _TREE).rename(target)
-        return _series(chosen)
+            tree.rename(target)
+        return backup["series"]
 
-    async def _named(self, repository: Repository, snapshot: str) -> Mapping[str, Any]:
-        """Find one of this volume's backups: restic would take that of any volume's. Raises NotFound."""
-        all_ = sorted(await self.list(repository), key=lambda each: parse_rfc3339(each["time"]))
-        confirmed = [each for each in all_ if _PROVISIONAL not in each["tags"]] or all_
-        found = (
-            confirmed[-1:]
-            if snapshot in ("", "latest")
-            else [s for s in all_ if s["id"].startswith(snapshot)]
-        )
-        if len(found) != 1:
-            last = ", ".join(f"{each['short_id']} ({each['time'][:16]})" for each in all_[-5:]) or "none"
-            raise NotFound(
-                f"{len(found) or 'none'} of its backups are called {snapshot!r}; the last ones: {last}"
-            )
-        return found[0]
-
-    async def list(self, repository: Repository) -> Sequence[Mapping[str, Any]]:
-        """The volume's backups, as restic tells of them."""
-        said = await self._run(repository, self._root, "snapshots", "--no-lock", "--json", *repository.own)
-        return json.loads(said or "[]")
+    async def verify(self, repository: Repository, snapshot: str) -> Verified:
+        """Restore a backup to a scratch directory and compare it with the checksum taken when it was made. Raises
+        Invalid if it cannot be restored or differs."""
+        async with self._restored(repository, snapshot) as (backup, tree, size):
+            if backup["checksum"] and backup["checksum"] != await _checksum(tree):
+                raise Invalid(f"backup {backup['id'][:8]} restores different content than the volume had")
+        return {"backup": backup, "size": size}
 
     @asynccontextmanager
-    async def _room(self, name: str) -> AsyncGenerator[Path]:
-        """A directory beside the volume's data, on their file system."""
-        room = self._root / f".{name}.backup"
-        await asyncio.to_thread(remove_tree, room)
-        room.mkdir(mode=0o700, parents=True)
-        try:
-            yield room
-        finally:
-            await asyncio.to_thread(remove_tree, room)
+    async def _restored(
+        self, repository: Repository, snapshot: str
+    ) -> AsyncGenerator[tuple[Backup, Path, int]]:
+        backup = choose_backup(await self.list(repository), snapshot)
+        async with self._scratch(1) as (directory,):
+            stats = await self._run(repository, directory, "stats", "--no-lock", "--json", backup["id"])
+            size = int(json.loads(stats.strip().splitlines()[-1]).get("total_size", 0))
+            await disk.make_space(directory, size, f"the restore of backup {backup['id'][:8]}", self._trash)
+            await self._run(
+                repository, directory, "restore", "--no-lock", backup["id"], "--target", ".", "--verify"
+            )
+            if not (directory / MIRROR).is_dir():
+                raise NotFound(f"volume {repository.volume}: backup {snapshot!r} does not contain it")
+            yield backup, directory / MIRROR, size
 
-    async def _begin(self, repository: Repository, directory: Path) -> None:
-        """Have a repository there, without the locks that a node left there when it died."""
+    async def list(self, repository: Repository) -> Sequence[Backup]:
+        """Return the backups under the volume's name, of any series, oldest first."""
+        chosen = ("--host", "pyswarm", "--tag", repository.volume)
+        output = await self._run(repository, Path("/"), "snapshots", "--no-lock", "--json", *chosen)
+        snapshots: Sequence[Mapping[str, Any]] = json.loads(output or "[]") or ()
+        return sorted(map(_backup, snapshots), key=lambda backup: backup["time"])
+
+    @asynccontextmanager
+    async def _scratch(self, count: int) -> AsyncGenerator[Sequence[Path]]:
+        """Create directories on the volumes' file system. A new agent removes those that a crash leaves."""
+        async with AsyncExitStack() as stack:
+            directories = [self._root / f".{RandomIds().new_id()}.backup" for _ in range(count)]
+            for directory in directories:
+                directory.mkdir(mode=0o700, parents=True)
+                stack.push_async_callback(asyncio.to_thread, remove_tree, directory)
+            yield directories
+
+    async def _prepare(self, repository: Repository, directory: Path) -> None:
+        """Create the repository, or remove the stale locks that a crashed node left in it."""
         try:
-            await self._run(repository, directory, "cat", "--no-lock", "config")
             await self._run(repository, directory, "unlock")
         except Invalid as error:
-            if "Is there a repository" not in str(error):  # its exit codes differ from release to release
+            if not is_missing(error):
                 raise
             await self._run(repository, directory, "init")
 
-    async def _run(self, repository: Repository, directory: Path, *words: str) -> str:
-        """What restic says. Raises Invalid with its reason."""
-        program = shutil.which("restic")
-        if program is None:
-            raise MissingProgram("restic", "restic", "it makes the backups of volumes")
-        process = await asyncio.create_subprocess_exec(
-            *(program, "--quiet", *words),
-            cwd=directory,
-            env=repository.environment(self._root.parent / "restic"),
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-        )
-        try:
-            output, complaint = await process.communicate()
-        finally:
-            if process.returncode is None:
-                process.terminate()
-                await process.wait()
-        if process.returncode:
-            lines = complaint.decode(errors="replace").strip().splitlines()
-            raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"ended with code {process.returncode}"))
-        return output.decode(errors="replace")
+    async def _run(self, repository: Repository, directory: Path, *arguments: str) -> str:
+        return await run_restic(repository, self._root.parent / "restic", directory, *arguments)
 
 
-def _series(snapshot: Mapping[str, Any]) -> str:
-    """Return the series of a restic snapshot; "" for one made before 0.3.0."""
-    return next((tag.removeprefix(_SERIES) for tag in snapshot["tags"] if tag.startswith(_SERIES)), "")
+def is_missing(error: Invalid) -> bool:
+    """Return whether restic found no repository. Its exit code for that differs between releases."""
+    return "Is there a repository" in str(error)
 
 
-async def _put_aside(data: Path, room: Path, still: Still) -> None:
-    """The volume of one moment: in two passes, of which the second is short."""
-    sender, receiver = VolumeSender(data, room / "sent"), VolumeReceiver(room / _TREE, room / "receiving")
-    if await sender.clone(room / _TREE, still):
-        return
-    await receiver.receive(sender.send("1"), whole=True)
-    await receiver.receive(sender.send("2", "1", still), whole=False)
+def _own_series(repository: Repository) -> tuple[str, ...]:
+    return ("--host", "pyswarm", "--tag", f"{repository.volume},{_SERIES}{repository.series}")
+
+
+def _backup(snapshot: Mapping[str, Any]) -> Backup:
+    def tag(prefix: str) -> str:
+        return next((each.removeprefix(prefix) for each in snapshot["tags"] if each.startswith(prefix)), "")
+
+    return {
+        "id": snapshot["id"],
+        "time": parse_rfc3339(snapshot["time"]),
+        "series": tag(_SERIES),
+        "checksum": tag(_CHECKSUM),
+        "provisional": _PROVISIONAL in snapshot["tags"],
+    }
+
+
+async def _checksum(tree: Path) -> str:
+    return (await shell(_CONTENT, tree)).split()[0].decode()

@@ -8,8 +8,12 @@ difference. A file that was written while the pass before went on may look the s
 changes no time), so files whose inode changed since the start of that pass are sent again in any case; the start is
 told by a file that is made then, since the kernel's clock and no other dates inodes.
 
-While a volume is in use, a pass can be of one moment (`still`): nobody writes until what is to be sent has been put
-aside, as clones where the file system shares blocks, and in an archive elsewhere. It is sent when they go on again.
+With `blocks`, large files are sent as their changed blocks (`node_agent.volumes.blocks`) and tar sends the rest. Agents
+before 0.3.0 know only tar.
+
+A pass of a volume in use can be a `snapshot`: containers stay frozen until the changes are staged on the local disk,
+and the transfer starts afterwards. With reflinks, staging clones the changed large files. Without them it reads those
+files and stores their changed blocks. Changed small files are archived in both cases.
 
 Names are kept in files: there may be millions of them.
 """
@@ -19,47 +23,67 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, aclosing, asynccontextmanager, suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from node_agent.volumes.programs import Stream, ended, jailed, output, running, shell
+from node_agent.volumes import disk
+from node_agent.volumes.blocks import DIVERGED
+from node_agent.volumes.programs import Stream, block_program, ended, jailed, output, running, shell
 from node_agent.volumes.store import empty_directory, remove_tree
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Conflict, Invalid
+from pyswarm.errors import Conflict
 
 Piece = tuple[str, bytes]
 """What it is part of (GONE or TAR), and the next bytes of it."""
 GONE = "gone"
 """Names that are to be removed, each ended by a zero byte; they come first."""
 TAR = "tar"
+MIRROR = "volume"
 CHUNK = 256 * 1024
 MOST_KNOWN = 8
 """Passes that an end remembers."""
+SMALL_STAGE = 1 << 20
+"""Bytes that a snapshot may stage even on a nearly full disk, which needs its replica most."""
 Still = Callable[[], AbstractAsyncContextManager[None]]
 """Keeps everybody from writing to the volume for the time of the block."""
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
 _FIND = r"""find "$1" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0'"""
-_LIST = rf"""
-{_FIND} -fprintf "$3" './%P\0' | {_SORT} > "$2"
+_SCAN = rf"""
+set -e
+data=$1 work=$2 new=$3 old=$4 start=$5 blocks=$6
+cd "$work"
+sorted() {{ {_SORT} --unique "$@"; }}
+touched=(); [ -z "$old" ] || touched=(, -cnewer "$start" -fprintf touched '%P\0')
+{_FIND} \( -type d -fprintf all-directories '%P\0' -o -links +1 -fprintf linked '%i %P\0' \
+    -o -type f -size +127k -fprintf all-large '%P\0' , -fprintf present '%P\0' "${{touched[@]}}" \) | {_SORT} > "$new"
+: > gone; : > large; : > directories
+if [ -z "$old" ]; then
+    sed -z 's/^$/./' present | sorted > names
+else
+    kinds() {{ sed -zE 's/^[0-9]+ (.) ([^ ]+ ){{6}}(.*)$/\3\/\1/' | {_SORT}; }}
+    comm -z -13 "$old" "$new" > changed
+    kinds < changed > present
+    comm -z -23 "$old" "$new" | kinds | comm -z -23 - present | sed -z 's/..$//' > gone
+    {{
+        sed -z 's/..$//' present
+        cat touched
+        [ ! -s linked ] || cut -z -d' ' -f1 changed | uniq -z | join -z -t' ' - <(sorted linked) | cut -z -d' ' -f2-
+    }} | sed -zE 'p; s/(^|\/)[^/]*$//' | sed -z 's/^$/./' | sorted > names
+    [ -z "$blocks" ] || sed -z 's/^$/./' all-directories | sorted | comm -z -12 - names > directories
+fi
+if [ -n "$blocks" ] && [ -s all-large ]; then
+    sorted all-large | comm -z -12 - names > large
+    comm -z -23 names large > small
+    mv small names
+fi
 """
-"""The first pass, too, sends what is listed and no more: no list would tell that another file is gone."""
-_CHANGES = rf"""
-data=$1 notes=$2 new="$2/$3.list" old="$2/$4.list"
-find "$data" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0' \
-    \( -cnewer "$notes/$4.start" -fprintf "$notes/touched" '%P\0' -o -true \) | {_SORT} > "$new"
-kinds() {{ sed -zE 's/^[0-9]+ (.) ([^ ]+ ){{6}}(.*)$/\3\/\1/' | {_SORT}; }}
-comm -z -23 "$old" "$new" | kinds > "$notes/former"
-comm -z -13 "$old" "$new" | kinds > "$notes/present"
-comm -z -23 "$notes/former" "$notes/present" | sed -z 's/..$//' > "$notes/gone"
-{{ sed -z 's/..$//' "$notes/present"; cat "$notes/touched"; }} |
-    sed -zE 'p; s/(^|\/)[^/]*$//' | {_SORT} --unique | sed -z 's/^$/./' > "$notes/$3.names"
-rm "$notes/former" "$notes/present" "$notes/touched"
-"""
-"""With each name comes the directory that it is in, whose times would not be right otherwise; parents first."""
+"""Lists the volume and writes the files of a `Pass`. A pass sends only what is listed, or no later list would show that
+a file is gone. With each name come its directory, whose times would be wrong otherwise, and its other hard links,
+which tar would separate otherwise."""
 _DIGEST = rf"""
 find "$1" -xdev ! -type s \( -type d -printf 'd %m %U %G %T@ %P\0' -o -printf '%y %m %U %G %s %T@ %n %l %P\0' \) |
     {_SORT} | sha256sum
@@ -92,156 +116,206 @@ _UNREAD = re.compile(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pass:
-    """What is to be sent."""
+    """The changes that one transfer sends."""
 
     source: Path
-    """The volume, what was put aside of it, or an archive of that."""
-    gone: Path | None = None
-    """A file of the names that are not there any more, each ended by a zero byte; None for a whole pass."""
-    names: Path
-    """The same of those that are sent."""
+    """The tree to read: the volume, or the clones of a snapshot."""
+    work: Path
+    """A directory with files of NUL-terminated names: `gone` are removed, `names` go through tar, `large` are sent as
+    blocks, and `directories` lose their extended attributes before tar sets them again."""
+    whole: bool
+    manifests: Path | None = None
+    """The block hashes of what the receiver has. None: the stream is only a tar archive."""
+    staged: Path | None = None
+    """The end of the stream, written during the freeze."""
     began: int | None = None
     """What has changed since this nanosecond is sent again by the next pass. None when nobody writes to the source."""
+
+    @property
+    def gone(self) -> Path | None:
+        return None if self.whole else self.work / "gone"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PassRequest:
+    """One volume's part in a `snapshot`."""
+
+    sender: VolumeSender
+    number: str
+    since: str = ""
+
+
+@asynccontextmanager
+async def snapshot(requests: Sequence[PassRequest], still: Still) -> AsyncGenerator[Sequence[Pass]]:
+    """Stage a pass of each volume during a single freeze. The staged data are removed when the block is left."""
+    async with AsyncExitStack() as stack:
+        begun = [
+            await stack.enter_async_context(each.sender.begin(each.number, each.since)) for each in requests
+        ]
+        reflinks = [await asyncio.to_thread(disk.has_reflinks, made.work) for made in begun]
+        staged: list[Pass] = []
+        async with still():
+            for each, made, clones in zip(requests, begun, reflinks, strict=True):
+                await each.sender.scan(made, each.number, each.since)
+                staged.append(await each.sender.stage(made, reflinks=clones))
+        yield staged
 
 
 class VolumeSender:
     """The end that has the volume."""
 
-    def __init__(self, data: Path, notes: Path) -> None:
+    def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
         """`data` is what the volume holds, `notes` a directory for what was sent when, on the same file system."""
         self._data = data
         self._notes = notes
+        self._blocks = blocks
 
     def knows(self, number: str) -> bool:
         """Whether a pass may bring what became different since this one."""
-        return bool(number) and (self._notes / f"{number}.list").exists()
+        return bool(number) and self.list_of(number).exists()
 
     async def send(
         self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Piece]:
         """The pass `number`, in pieces; see `making`."""
-        async with self.making(number, since, still, in_use=in_use) as made:
-            if made.gone is not None:
-                async for data in _read(made.gone):
-                    yield GONE, data
-            if made.source.is_file():
-                async for data in _read(made.source):
-                    yield TAR, data
-                return
-            async with self._packing(made) as tar:
-                assert tar.stdout is not None, "it has a pipe"
-                while data := await tar.stdout.read(CHUNK):
-                    yield TAR, data
+        async with (
+            self.making(number, since, still, in_use=in_use) as made,
+            aclosing(self.pieces(made)) as pieces,
+        ):
+            async for piece in pieces:
+                yield piece
 
     @asynccontextmanager
     async def making(
         self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Pass]:
-        """The pass `number`: everything, or what became different since the start of the pass `since`; as it is at one
-        moment with `still`. Raises Conflict when nothing is known of that, Invalid with the program's reason when
-        something cannot be read. It has been sent when the block is left. `in_use`: somebody may write meanwhile."""
+        """Prepare the pass `number`: everything, or the changes since the start of the pass `since`; a snapshot with
+        `still`. The caller sends it inside the block. `in_use`: a container may write meanwhile. Raises Conflict when
+        `since` is unknown, and Invalid when a file cannot be read."""
+        if still is not None:
+            async with snapshot([PassRequest(sender=self, number=number, since=since)], still) as (made,):
+                yield made
+            return
+        async with self.begin(number, since, in_use=in_use) as made:
+            await self.scan(made, number, since)
+            yield replace(made, began=(self._notes / f"{number}.start").stat().st_mtime_ns)
+
+    @asynccontextmanager
+    async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
+        """Do the part of a pass that needs no freeze, and clean up after it however it ends."""
         if since and not self.knows(since):
             raise Conflict(f"nothing is known of the pass {since!r}: begin anew")
         self._notes.mkdir(mode=0o700, exist_ok=True)
-        self._tidy()
-        (self._notes / f"{number}.start").touch()
-        if in_use:
-            await flush(self._data)
-        clones = still is not None and await self._clones()
-        aside: Path | None = None
+        work, manifests = self._notes / f"{number}.work", self._notes / f"{number}.blocks"
+        await asyncio.to_thread(self._tidy, number)
+        obsolete = number
         try:
-            async with still() if still is not None else nullcontext():
-                began = None if still is not None else (self._notes / f"{number}.start").stat().st_mtime_ns
-                made = await self._different(number, since, began)
-                if still is not None:
-                    aside = await (self._cloned() if clones else self._packed(made))
-            yield made if aside is None else Pass(source=aside, gone=made.gone, names=made.names)
-            self._drop(since)  # the other end has a later one
+            work.mkdir()
+            (self._notes / f"{number}.start").touch()
+            if in_use:
+                await flush(self._data)
+            if self._blocks and since:
+                with suppress(FileNotFoundError):  # without manifests, large files are sent in full
+                    (self._notes / f"{since}.blocks").rename(manifests)
+            yield Pass(
+                source=self._data, work=work, whole=not since, manifests=manifests if self._blocks else None
+            )
+            obsolete = since  # the receiver has a later one
         finally:
-            if aside is not None:
-                await asyncio.to_thread(remove_tree, aside)
+            await asyncio.to_thread(self._drop, obsolete, work)
+
+    async def scan(self, made: Pass, number: str, since: str) -> None:
+        """List the volume, and write the names that the pass sends."""
+        old, start = self.list_of(since) if since else "", self._notes / f"{since}.start"
+        await shell(
+            _SCAN, self._data, made.work, self.list_of(number), old, start, "1" if self._blocks else ""
+        )
+
+    async def stage(self, made: Pass, *, reflinks: bool) -> Pass:
+        """Store the scanned changes, so that containers may write again. Raises Invalid rather than fill the disk."""
+        staged, clones = made.work / "staged", made.work / "clones"
+        cloned = reflinks and made.manifests is not None
+        if cloned:
+            await clone_large_files(made, clones)
+        async with aclosing(self._stream(replace(made, manifests=None) if cloned else made)) as stream:
+            with staged.open("wb") as file:
+                async for data in stream:
+                    if file.tell() >= SMALL_STAGE:
+                        disk.require_space(made.work, len(data), "the volume's snapshot on its home node")
+                    await asyncio.to_thread(file.write, data)
+        return replace(made, source=clones, staged=staged, manifests=made.manifests if cloned else None)
+
+    async def pieces(self, made: Pass) -> AsyncGenerator[Piece]:
+        """Yield a prepared pass."""
+        if made.gone is not None:
+            async for data in _read(made.gone):
+                yield GONE, data
+        async with aclosing(self._stream(made)) as stream:
+            async for data in stream:
+                yield TAR, data
+
+    async def _stream(self, made: Pass) -> AsyncGenerator[bytes]:
+        async with self._packing(made) as process:
+            assert process.stdout is not None, "it has a pipe"
+            while data := await process.stdout.read(CHUNK):
+                yield data
 
     async def write(self, made: Pass, to: Stream) -> None:
-        """Write the pass' archive to a pipe or a file."""
-        if made.source.is_file():
-            async with running(("cat", str(made.source)), asyncio.subprocess.DEVNULL, to) as copying:
-                await ended(copying)
-            return
+        """Write the pass's stream to a pipe or a file."""
         async with self._packing(made, to):
             pass
 
-    async def clone(self, target: Path, still: Still) -> bool:
-        """Make `target` the volume as it is at one moment, if the file system lets them share their blocks."""
-        self._notes.mkdir(mode=0o700, exist_ok=True)
-        if not await self._clones():
-            return False
-        await flush(self._data)
-        async with still():
-            await _clone(self._data, target)
-        return True
+    def _drop(self, number: str, *others: Path) -> None:
+        own = [
+            self._notes / f"{number}.{kind}"
+            for kind in ("start", "list", "names", "blocks", "work")
+            if number
+        ]
+        for path in (*own, *others):
+            if path.is_dir():
+                remove_tree(path)
+            else:
+                path.unlink(missing_ok=True)
 
-    async def _different(self, number: str, since: str, began: int | None) -> Pass:
-        gone, names = self._notes / "gone", self._notes / f"{number}.names"
-        if not since:
-            await shell(_LIST, self._data, self.list_of(number), names)
-            return Pass(source=self._data, names=names, began=began)
-        await shell(_CHANGES, self._data, self._notes, number, since)
-        return Pass(source=self._data, gone=gone, names=names, began=began)
-
-    def _drop(self, number: str) -> None:
-        for name in (f"{number}.start", f"{number}.list", f"{number}.names"):
-            (self._notes / name).unlink(missing_ok=True)
-
-    def _tidy(self) -> None:
-        """Forget the oldest passes: of ends that never asked for another one."""
+    def _tidy(self, number: str) -> None:
+        """Forget an earlier attempt at this pass, and the oldest passes, whose receivers never asked for another."""
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
-        for path in known[:-MOST_KNOWN]:
-            self._drop(path.stem)
+        for each in (number, *(path.stem for path in known[:-MOST_KNOWN])):
+            self._drop(each)
 
     def list_of(self, number: str) -> Path:
         """All files as they were when the pass began."""
         return self._notes / f"{number}.list"
 
-    async def _clones(self) -> bool:
-        """Whether the file system lets two files share their blocks."""
-        one, other = self._notes / "one", self._notes / "other"
-        one.write_bytes(b"x")
-        with suppress(Invalid):
-            await output("cp", "--reflink=always", str(one), str(other))
-            return True
-        return False
-
-    async def _cloned(self) -> Path:
-        """The volume as it is now, of the same blocks."""
-        aside = self._notes / "still"
-        await asyncio.to_thread(remove_tree, aside)
-        await _clone(self._data, aside)
-        return aside
-
-    async def _packed(self, made: Pass) -> Path:
-        """An archive of the files as they are now."""
-        aside = self._notes / "still.tar"
-        with aside.open("wb") as file:
-            await self.write(made, file)
-        return aside
-
-    def forget(self) -> None:
-        """Remove what is known of all passes."""
-        remove_tree(self._notes)
-
     @asynccontextmanager
     async def _packing(
         self, made: Pass, to: Stream | None = None
     ) -> AsyncGenerator[asyncio.subprocess.Process]:
-        """tar, to its end. Files that change meanwhile are no failure; those that cannot be read are."""
+        """Run the programs that write the pass's stream. Files that change meanwhile are no failure; those that cannot
+        be read are."""
+        blocks = block_program("pack", made.source, made.work, made.manifests) if made.manifests else ()
+        if made.staged is not None:
+            async with running((*blocks, "cat", str(made.staged)), asyncio.subprocess.DEVNULL, to) as cat:
+                yield cat
+                await ended(cat)
+            return
         chosen = ("--no-recursion", "--null", "--verbatim-files-from", "--files-from=-")
-        with made.names.open("rb") as names:
+        with (made.work / "names").open("rb") as names:
             async with (
-                jailed(made.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to) as tar,
+                jailed(
+                    made.source, self._notes, *_CREATE, *chosen, stdin=names, stdout=to, after=blocks
+                ) as tar,
                 run_concurrently(ended(tar, (0, 1), partial(_unread, made))) as (end,),
             ):
                 yield tar
                 await end
+
+
+async def clone_large_files(made: Pass, target: Path) -> None:
+    """Reflink the pass's large files into another tree on the same file system."""
+    target.mkdir(mode=0o700, exist_ok=True)
+    if (made.work / "large").stat().st_size:
+        await output(*block_program("clone", made.source, made.work / "large", target))
 
 
 def _unread(made: Pass, line: bytes) -> str:
@@ -264,9 +338,10 @@ def _unread(made: Pass, line: bytes) -> str:
 class VolumeReceiver:
     """The end that gets it."""
 
-    def __init__(self, data: Path, notes: Path) -> None:
-        """`data` is where the copy grows."""
+    def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
+        """`data` is where the copy grows; `blocks` has to match the sender's."""
         self._data = data
+        self._blocks = blocks
         self._notes = notes
         self.gone = notes / "gone"
         """A file for the names that are not there any more."""
@@ -275,7 +350,7 @@ class VolumeReceiver:
         """Take a pass over: a `whole` one into an emptied directory. Raises Invalid with tar's reason, such as a full
         disk; then a whole pass has to begin anew."""
         await self.prepare(whole=whole)
-        async with jailed(self._data, self._notes, *_EXTRACT) as tar:
+        async with self._extracting() as tar:
             assert tar.stdin is not None, "it has a pipe"
             with suppress(ConnectionError), self.gone.open("wb") as names:  # it has given up, and says why
                 async for kind, data in pieces:
@@ -285,11 +360,22 @@ class VolumeReceiver:
                     if not names.closed:
                         names.close()
                         await self.remove()
+                    self.require_space(len(data))
                     tar.stdin.write(data)
                     await tar.stdin.drain()
                 tar.stdin.close()
-            await ended(tar)
+            await ended(tar, conflict=DIVERGED)
         await flush(self._data)
+
+    def require_space(self, need: int) -> None:
+        """Raise Invalid if receiving that many more bytes would take space that services need."""
+        disk.require_space(self._data, need, "the copy on the receiving disk")
+
+    def _extracting(
+        self, stdin: Stream | None = None
+    ) -> AbstractAsyncContextManager[asyncio.subprocess.Process]:
+        blocks = block_program("apply", self._data, disk.reserve(self._data)) if self._blocks else ()
+        return jailed(self._data, self._notes, *_EXTRACT, stdin=stdin, after=blocks)
 
     async def prepare(self, *, whole: bool) -> None:
         """Have the directory, emptied for a whole pass."""
@@ -300,8 +386,8 @@ class VolumeReceiver:
 
     async def extract(self, archive: Stream) -> None:
         """Take a pass' archive over from a pipe. Raises Invalid with tar's reason."""
-        async with jailed(self._data, self._notes, *_EXTRACT, stdin=archive) as tar:
-            await ended(tar)
+        async with self._extracting(archive) as tar:
+            await ended(tar, conflict=DIVERGED)
         await flush(self._data)
 
     async def remove(self) -> None:
@@ -326,8 +412,32 @@ async def clone_links(source: Path, target: Path) -> None:
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
 
 
-async def _clone(source: Path, target: Path) -> None:
-    await output("cp", "--archive", "--reflink=always", "--no-target-directory", str(source), str(target))
+async def mirror(volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
+    """Copy each volume's data to `<directory>/volume`, all at one moment. `volumes` has pairs of the data and an empty
+    directory on the same file system. A first pass runs before the freeze, so that the freeze covers only changes."""
+    senders = [VolumeSender(data, directory / "sent", blocks=True) for data, directory in volumes]
+    for sender, (_, directory) in zip(senders, volumes, strict=True):
+        async with sender.making("1") as made:
+            await _receive_locally(sender, made, directory)
+    async with snapshot(
+        [PassRequest(sender=each, number="2", since="1") for each in senders], still
+    ) as passes:
+        for sender, made, (_, directory) in zip(senders, passes, volumes, strict=True):
+            await _receive_locally(sender, made, directory)
+
+
+async def _receive_locally(sender: VolumeSender, made: Pass, directory: Path) -> None:
+    """Apply a pass to `<directory>/volume`. With reflinks, large files are cloned and never read."""
+    receiver = VolumeReceiver(directory / MIRROR, directory / "receiving", blocks=True)
+    await receiver.prepare(whole=made.whole)
+    if made.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):
+        (made.work / "gone").replace(receiver.gone)
+        await receiver.remove()
+        await clone_large_files(made, directory / MIRROR)
+        for done in ("gone", "large"):
+            (made.work / done).write_bytes(b"")
+    async with aclosing(sender.pieces(made)) as pieces:
+        await receiver.receive(pieces, whole=False)
 
 
 async def flush(directory: Path) -> None:

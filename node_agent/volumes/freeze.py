@@ -9,12 +9,17 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+import time
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
 from typing import Protocol
+from weakref import WeakValueDictionary
 
+from pyswarm.clock import RandomIds
+from pyswarm.concurrency import unbroken
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.specs import Hook
 
@@ -51,6 +56,8 @@ class VolumeFreezer:
         self._marks = marks
         self._users = users
         self._worker = worker
+        self._turns = WeakValueDictionary[str, asyncio.Lock]()
+        """By task."""
 
     async def recover(self) -> None:
         """Let go on whom a former agent froze."""
@@ -62,25 +69,40 @@ class VolumeFreezer:
             mark.unlink()
 
     @asynccontextmanager
-    async def hold(self, name: str, quieting: FreezeHooks) -> AsyncGenerator[None]:
-        """Nobody writes to the volume for the time of the block. Raises Invalid when a command fails, or when it takes
-        too long."""
-        tasks = [self._worker.run_of(user) or user for user in self._users(name)]
-        await self._run(tasks, quieting.before, "before")
-        try:
-            async with self._frozen(name, tasks):
-                limit = asyncio.timeout(MOST)
-                try:
-                    async with limit:
-                        yield
-                except TimeoutError:
-                    if not limit.expired():
-                        raise
-                    raise Invalid(
-                        f"volume {name}: its services would have to stand still for more than {MOST:.0f} s"
-                    ) from None
-        finally:
-            await self._run(tasks, quieting.after, "after")
+    async def hold(
+        self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
+    ) -> AsyncGenerator[None]:
+        """Freeze every container that has one of the volumes for the duration of the block, and `report` the seconds.
+
+        All `before` hooks run first. Freezes that share a container take turns, hooks included. Raises Invalid when a
+        hook fails or the freeze takes too long.
+        """
+        users = {name: self._tasks(name) for name in sorted(volumes)}
+        tasks = list(dict.fromkeys(chain.from_iterable(users.values())))
+        hooks = dict.fromkeys(
+            (users[name], tuple(volumes[name].before), tuple(volumes[name].after)) for name in users
+        )
+        async with AsyncExitStack() as stack:
+            for task in sorted(tasks):
+                await stack.enter_async_context(self._turns.setdefault(task, asyncio.Lock()))
+            for having, before, after in hooks:
+                await self._run(having, before, "before")
+                stack.push_async_callback(self._run, having, after, "after")
+            began, limit = time.monotonic(), asyncio.timeout(MOST)
+            try:
+                async with self._frozen(tasks, users), limit:
+                    yield
+            except TimeoutError:
+                if not limit.expired():
+                    raise
+                raise Invalid(
+                    f"the snapshot would freeze the services for more than {MOST:.0f} s: keep the node's volumes "
+                    "on XFS or btrfs, where large files are cloned"
+                ) from None
+            report(time.monotonic() - began)
+
+    def _tasks(self, name: str) -> tuple[str, ...]:
+        return tuple(self._worker.run_of(user) or user for user in self._users(name))
 
     async def _run(self, tasks: Sequence[str], command: Sequence[str], where: str) -> None:
         """In the first of the tasks that runs; without any there is nothing to bring in order."""
@@ -91,21 +113,31 @@ class VolumeFreezer:
                 return
 
     @asynccontextmanager
-    async def _frozen(self, name: str, tasks: Sequence[str]) -> AsyncGenerator[None]:
+    async def _frozen(self, tasks: Sequence[str], names: Collection[str]) -> AsyncGenerator[None]:
         self._marks.mkdir(parents=True, exist_ok=True)
-        mark = self._marks / f"{name}.json"
+        mark = self._marks / f"{RandomIds().new_id()}.json"
         frozen: list[str] = []
+
+        async def freeze(task: str) -> bool:
+            frozen.append(task)
+            mark.write_text(json.dumps(frozen))
+            try:
+                await self._worker.pause(task, True)
+            except (Conflict, NotFound):  # a user has paused it, or it does not run
+                frozen.remove(task)
+            return task in frozen
+
         try:
             for task in tasks:
-                frozen.append(task)
-                mark.write_text(json.dumps(frozen))
-                try:
-                    await self._worker.pause(task, True)
-                except (Conflict, NotFound):  # it stands still anyway
-                    frozen.remove(task)
+                await freeze(task)
             yield
+            for task in {task for name in names for task in self._tasks(name)} - set(frozen):
+                if await freeze(task):
+                    raise Conflict(
+                        "a container started during the snapshot and may have written to the volume"
+                    )
         finally:
-            await asyncio.shield(self._let_go_on(frozen))
+            await unbroken(self._let_go_on(frozen))
             mark.unlink(missing_ok=True)
 
     async def _let_go_on(self, tasks: Sequence[str]) -> None:

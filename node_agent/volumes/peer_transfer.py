@@ -153,7 +153,7 @@ class Direct:
             with connection, FileIO(into, "w") as archive:
                 _receive_names(connection, receiver.gone)
                 loop.call_soon_threadsafe(named.set)
-                _receive(connection, archive)
+                _receive(connection, archive, receiver.require_space)
 
         with FileIO(out) as archive:
             async with _moving(self._threads, move, connection) as moving:
@@ -311,7 +311,7 @@ def _send(connection: ssl.SSLSocket, archive: FileIO) -> None:
         connection.sendall(block[:count])
 
 
-def _receive(connection: ssl.SSLSocket, archive: FileIO) -> None:
+def _receive(connection: ssl.SSLSocket, archive: FileIO, require_space: Callable[[int], None]) -> None:
     """Up to the end that the other one tells. tar gets whole blocks, though TLS brings 16 KiB at a time."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
     block = memoryview(bytearray(_BLOCK))
@@ -319,6 +319,7 @@ def _receive(connection: ssl.SSLSocket, archive: FileIO) -> None:
     while count := connection.recv_into(block[held:]):
         held += count
         if held == len(block):
+            require_space(held)
             _write(archive, block)
             held = 0
     _write(archive, block[:held])

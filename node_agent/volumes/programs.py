@@ -7,14 +7,17 @@ which there is nothing but the volume and the system's programs, read-only.
 from __future__ import annotations
 
 import asyncio
+import os
+import sys
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import IO
 
+from node_agent.volumes import blocks
 from pyswarm.concurrency import ending
-from pyswarm.errors import Invalid
+from pyswarm.errors import Conflict, Invalid
 
 Stream = IO[bytes] | int
 """What a program reads from or writes to in place of a pipe."""
@@ -34,6 +37,12 @@ exec chroot "$root" env --chdir=/volume "$@"
 _ENVIRONMENT = {"LC_ALL": "C", "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 
 
+def block_program(*arguments: object) -> tuple[str, ...]:
+    """Return the command line that runs `node_agent.volumes.blocks`."""
+    packages = f"PYTHONPATH={os.environ.get('PYTHONPATH', '')}"
+    return ("env", packages, sys.executable, "-P", blocks.__file__, *map(str, arguments))
+
+
 async def shell(script: str, *arguments: Path | str) -> bytes:
     """What a script says that has these arguments. Raises Invalid with its last words."""
     return await output("bash", "-o", "pipefail", "-c", script, "bash", *map(str, arguments))
@@ -50,13 +59,19 @@ async def output(*argv: str) -> bytes:
 
 @asynccontextmanager
 async def jailed(
-    data: Path, notes: Path, *argv: str, stdin: Stream | None = None, stdout: Stream | None = None
+    data: Path,
+    notes: Path,
+    *argv: str,
+    stdin: Stream | None = None,
+    stdout: Stream | None = None,
+    after: Sequence[str] = (),
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """A program for which the volume is all there is. Its mounts end with it."""
+    """A program for which the volume is all there is. Its mounts end with it. `after` is a `block_program`
+    that runs first, outside of the jail."""
     root = notes / "root"
     root.mkdir(exist_ok=True)
     unshared = ("unshare", "--mount", "--propagation", "private", "--")
-    command = (*unshared, "sh", "-e", "-c", _JAIL, "sh", str(root), str(data), *argv)
+    command = (*after, *unshared, "sh", "-e", "-c", _JAIL, "sh", str(root), str(data), *argv)
     async with running(command, stdin, stdout) as process:
         yield process
 
@@ -76,16 +91,25 @@ async def running(
         limit=_PIPE,
     )
     async with ending(process):
-        yield process
+        try:
+            yield process
+        finally:
+            if process.returncode is None:
+                process.kill()
+            if process.stdout is not None:
+                await (
+                    process.stdout.read()
+                )  # asyncio closes a pipe only at its end, and `wait` waits for that
 
 
 async def ended(
     process: asyncio.subprocess.Process,
     well: Collection[int] = (0,),
     wrong: Callable[[bytes], str] = lambda line: "",
+    conflict: int | None = None,
 ) -> None:
     """Raise Invalid with the last lines that the program has said when it did not end well, or with what is `wrong` by
-    one of them."""
+    one of them. The exit code `conflict` raises Conflict instead."""
     assert process.stderr is not None, "it has a pipe"
     last, reason = deque[bytes](maxlen=3), ""
     async for line in process.stderr:
@@ -93,4 +117,5 @@ async def ended(
         reason = reason or wrong(line)
     if await process.wait() not in well or reason:
         words = "; ".join(line.decode(errors="replace").strip() for line in last)
-        raise Invalid(reason or words or f"a program ended with code {process.returncode}")
+        error = Conflict if process.returncode == conflict else Invalid
+        raise error(reason or words or f"a program ended with code {process.returncode}")

@@ -145,6 +145,8 @@ class UpdateRequest(Message):
     """For volumes: make a backup now, as configured in the spec."""
     snapshot: str = ""
     """For volumes: restore this backup (or `latest`) on `node`, or on the home node if that is ""."""
+    only: bool = False
+    """Volumes: restore only this one, not the others of its consistency group."""
     force: bool = False
     """Services: replace tasks even if nothing changed."""
     resolve_image: str = "always"

@@ -440,6 +440,23 @@ class SendVolume(NodeRequest[Nothing]):
     """The receiving node."""
     at: str = ""
     """The address at which that node listens. If it is unreachable, the chunks are returned instead."""
+    blocks: bool = False
+    """Send large files as their changed blocks. Both agents must be 0.3.0 or later."""
+    staged: bool = False
+    """Send the pass that `SnapshotVolumes` has staged under this number."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SnapshotVolumes(NodeRequest[Nothing]):
+    """Stage the pass `number` of several volumes during one freeze. The agent then sends one piece of data, the seconds
+    of the freeze, and keeps the passes until the input ends or the connection is lost."""
+
+    verb = "volume.snapshot"
+    number: str
+    since: Mapping[str, str]
+    """Each volume's previous pass, by name."""
+    hooks: Mapping[str, Still]
+    blocks: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -452,6 +469,25 @@ class ReceiveVolume(NodeRequest[Nothing]):
     since: str = ""
     source: str = ""
     """The sending node, which may also deliver the pass directly."""
+    blocks: bool = False
+    """As in `SendVolume`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MeasureVolume(NodeRequest[int]):
+    """The bytes that a volume takes on the node's disk."""
+
+    verb = "volume.measure"
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MakeSpace(NodeRequest[Nothing]):
+    """Fail unless a whole copy of a volume fits on the node."""
+
+    verb = "volume.space"
+    name: str
+    size: int = 0
 
 
 class Digest(TypedDict):
@@ -487,12 +523,25 @@ class SettleVolume(NodeRequest[Settled]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SettleVolumes(NodeRequest[Mapping[str, str]]):
+    """`SettleVolume` for the replicas of a consistency group: all or none. Answers with `kept` by volume."""
+
+    verb = "volume.settle-group"
+    labels: Mapping[str, Mapping[str, str]]
+    """By volume."""
+    copied: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class SaveVolume(NodeRequest[Nothing]):
     """Stream a point-in-time tar archive of a volume."""
 
     verb = "volume.save"
     name: str
     still: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    others: Mapping[str, Still] = field(default_factory=dict[str, Still])
+    """Volumes whose archives of the same moment follow. Each piece has the name of its volume; agents before 0.3.0
+    name none and send only the first archive."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -523,6 +572,62 @@ class BackUpVolume(NodeRequest[BackedUp]):
     """`keep` applies only to backups of this series."""
     provisional: bool = False
     """Do not let the backup become the `latest` if another series has backups."""
+
+
+class GroupBackedUp(TypedDict):
+    snapshots: Sequence[str]
+    """The backups' ids, in the order of the request."""
+    freeze: float
+    """Seconds for which containers were frozen."""
+    prune_error: str
+    """Why old backups could not be removed afterwards."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackUpVolumes(NodeRequest[GroupBackedUp]):
+    """Back up the volumes of a consistency group as of one moment."""
+
+    verb = "volume.backup-group"
+    volumes: tuple[str, ...]
+    """The `arguments` of a `BackUpVolume` for each."""
+
+
+class Backup(TypedDict):
+    id: str
+    time: float
+    """The same for all backups that were made together."""
+    series: str
+    """See `pyswarm.objects.VolumeBackups`; "" for a backup made before 0.3.0."""
+    checksum: str
+    """Of the content; "" for a backup made before 0.3.0."""
+    provisional: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListBackups(NodeRequest[Sequence[Backup]]):
+    """The backups under a volume's name, oldest first. For a client, the manager fills in `to` and `secret`."""
+
+    verb = "volume.backups"
+    name: str
+    to: str = ""
+    secret: str = ""
+
+
+class Verified(TypedDict):
+    backup: Backup
+    size: int
+    """Bytes restored."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VerifyBackup(NodeRequest[Verified]):
+    """Restore a backup to a scratch directory and compare its content. `to` and `secret` as in `ListBackups`."""
+
+    verb = "volume.verify"
+    name: str
+    snapshot: str = "latest"
+    to: str = ""
+    secret: str = ""
 
 
 class Restored(TypedDict):

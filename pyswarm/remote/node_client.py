@@ -92,6 +92,16 @@ async def pieces(client: Client, asked: NodeRequest[Any], *, node: str = "") -> 
             yield piece
 
 
+async def named_pieces(
+    client: Client, asked: NodeRequest[Any], *, node: str = ""
+) -> AsyncGenerator[tuple[str, bytes]]:
+    """Like `pieces`, with the name of the part that each belongs to."""
+    async with aclosing(_replies(client, _command(node, asked))) as replies:
+        async for reply in replies:
+            if reply.kind == "data":
+                yield reply.text, reply.data
+
+
 async def receive(
     client: Client, verb: str, args: dict[str, Any], write: Callable[[bytes], object], *, node: str = ""
 ) -> None:

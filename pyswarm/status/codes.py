@@ -96,7 +96,11 @@ class Code(StrEnum):
     # Volumes.
     COPIES_MISSING = auto()
     COPY_FAILED = auto()
+    FAILOVER_BLOCKED = auto()
     BACKUP_FAILED = auto()
+    PRUNE_FAILED = auto()
+    PROTECTION_LATE = auto()
+    VOLUME_UNPROTECTED = auto()
     MOVE_FAILED = auto()
     MOVE_NODE_REMOVED = auto()
     MOVE_NODE_UNREACHABLE = auto()

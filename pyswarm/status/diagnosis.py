@@ -7,7 +7,7 @@ task's log has the details.
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from pyswarm.docker import human
@@ -22,7 +22,15 @@ from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import task_error
 from pyswarm.status.tasks import PAUSED_UPDATE, WENT_WRONG, lost
 from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import copied_at, failures, on_its_way
+from pyswarm.status.volume_state import (
+    SLOW_FREEZE,
+    copied_at,
+    failures,
+    lacks_reflinks,
+    last_freeze,
+    late,
+    on_its_way,
+)
 from pyswarm.status.wording import advice
 
 RECENT = 3600.0
@@ -292,10 +300,18 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
 # ---------------------------------------------------------------------------------------------- volumes
 
 
+_FAILURE_INTRO: Mapping[str, str] = dict.fromkeys(
+    (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED, Code.PRUNE_FAILED), "It needs attention"
+)
+
+
 def volume(found: Volume, cluster: Cluster) -> Answer:
-    name, failed, state = found.spec.name, failures(found), health.of_volume(found)
+    name, failed, state = found.spec.name, failures(found), health.of_volume(found, cluster.now)
     home_lost = lost(cluster.known.node(found.node_id))
-    said = [f"Its last {kind} failed: {why}." for kind, why in failed.items()]
+    said = [
+        f"{_FAILURE_INTRO.get(why.code, f'Its last {kind} failed')}: {why}." for kind, why in failed.items()
+    ]
+    said += [f"Its {kind} is overdue." for kind in late(found, cluster.now) if kind not in failed]
     if found.removed_home is not None and found.removed_home.id == found.node_id:
         said.append(f"Its data is on {found.removed_home.hostname}, which was removed from the cluster.")
     elif found.node_id:
@@ -311,20 +327,35 @@ def volume(found: Volume, cluster: Cluster) -> Answer:
         if moment and not (kind == "copy" and home_lost):
             said.append(f"Its newest {kind} is from {cluster.ago(moment)}.")
     data = tuple(_failover(found, cluster))
-    said += data
+    said += [*_freeze_cost(found, cluster), *data]
     retry = {
         "backup": f"To try again, run `pyswarm volume backup {name}`.",
-        "copy": "The copy is retried within a minute. Check the nodes with `pyswarm doctor --all`.",
+        "copy": "The copy is retried automatically. Check the nodes with `pyswarm doctor --all`.",
     }
+    retried = [
+        kind
+        for kind, why in failed.items()
+        if why.code not in (Code.FAILOVER_BLOCKED, Code.VOLUME_UNPROTECTED)
+    ]
     return Answer(
         about=name,
         well=state.healthy,
         said=tuple(said)
         or ("It has no home node: either each node has its own, or no task has written to it.",),
-        todo=tuple(filter(None, (*(retry[kind] for kind in failed), _restore_advice(found, cluster)))),
+        todo=tuple(filter(None, (*(retry[kind] for kind in retried), _restore_advice(found, cluster)))),
         of_data=data,
         health=state,
     )
+
+
+def _freeze_cost(found: Volume, cluster: Cluster) -> Iterable[str]:
+    if found.spec.copies <= 1 and found.spec.backup is None:
+        return
+    if seconds := last_freeze(found):
+        yield f"The last snapshot froze its services for {seconds:.2f} s."
+    home = cluster.known.node(found.node_id)
+    if home is not None and lacks_reflinks(home):
+        yield f"On {home.description.volume_filesystem}, each snapshot freezes them {SLOW_FREEZE}."
 
 
 def _volumes_of(found: Service, tasks: Sequence[Task], cluster: Cluster) -> list[Volume]:

@@ -17,7 +17,7 @@ from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import node_status, reason, task_error, task_waiting
 from pyswarm.status.tasks import SELF_ENDED, WENT_WRONG, by_slot, ended_at, fits_nowhere, lost, running
 from pyswarm.status.up_to_date import Known
-from pyswarm.status.volume_state import failures
+from pyswarm.status.volume_state import failures, late
 
 Level = Literal["healthy", "converging", "warning", "unhealthy"]
 """`converging`: a service is starting or updating, and nothing has failed. `warning`: a node has a minor finding."""
@@ -126,9 +126,10 @@ def of_node(node: Node) -> Health:
     return Health("unhealthy" if any(each.severe for each in findings) else "warning", tuple(reasons))
 
 
-def of_volume(volume: Volume) -> Health:
-    """A volume is unhealthy while its copies or backups fail. A lost home node shows in the services that use it."""
-    reasons = tuple(failures(volume).values())
+def of_volume(volume: Volume, now: float = 0.0) -> Health:
+    """A volume is unhealthy while its copies or backups fail or are late. A lost home node shows in the services that
+    use it."""
+    reasons = tuple({**late(volume, now), **failures(volume)}.values())
     if not reasons:
         return Health("healthy")
     return Health("unhealthy", reasons, min(each.since for each in reasons))

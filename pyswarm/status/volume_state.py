@@ -3,9 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
-from pyswarm.objects import Reason, Volume
-from pyswarm.status.reasons import backup_failure, copy_failure
+from pyswarm.objects import Node, Reason, Volume
+from pyswarm.specs import COPY_EVERY
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import backup_failure, copy_failure, reason
+
+SLOW_FREEZE = (
+    "while the changed files are read, up to about a second per GiB; on XFS or btrfs they are cloned instead"
+)
+COPY_GRACE, BACKUP_GRACE = 60.0, 600.0
+"""Seconds. A copy is late after two periods and its grace, a backup after one and a half periods and its grace."""
 
 
 def failures(volume: Volume) -> Mapping[str, Reason]:
@@ -14,7 +23,38 @@ def failures(volume: Volume) -> Mapping[str, Reason]:
         "backup": backup_failure(volume.backups) if volume.spec.backup is not None else None,
         "copy": copy_failure(volume) if volume.spec.copies > 1 else None,
     }
+    if volume.scattered and not volume.node_id:
+        wanted = {"backup": volume.spec.backup is not None, "copy": volume.spec.copies > 1}
+        return {kind: reason(Code.VOLUME_UNPROTECTED) for kind in wanted if wanted[kind]}
     return {kind: why for kind, why in found.items() if why is not None}
+
+
+def late(volume: Volume, now: float) -> Mapping[str, Reason]:
+    """Return which of `backup` and `copy` are overdue, whether or not an attempt has failed. The oldest replica counts;
+    without any, the time runs from the last change of the record."""
+    spec, deadlines = volume.spec, dict[str, tuple[float, float]]()
+    if spec.backup is not None and spec.backup.every:
+        deadlines["backup"] = (volume.backups.at, 1.5 * spec.backup.every + BACKUP_GRACE)
+    if spec.copies > 1:
+        oldest = min((copy.at for copy in volume.copies), default=0.0)
+        deadlines["copy"] = (oldest, 2 * (spec.every or COPY_EVERY) + COPY_GRACE)
+    found: dict[str, Reason] = {}
+    for kind, (made, allowed) in deadlines.items():
+        start = made or volume.meta.updated_at
+        if volume.node_id and start and now > start + allowed:
+            found[kind] = replace(reason(Code.PROTECTION_LATE, kind=kind), since=start + allowed)
+    return found
+
+
+def last_freeze(volume: Volume) -> float:
+    """Return the seconds for which containers were frozen for the newest copy or backup; 0 if unknown."""
+    made = [(copy.at, copy.freeze) for copy in volume.copies]
+    return max([*made, (volume.backups.at, volume.backups.freeze)])[1]
+
+
+def lacks_reflinks(node: Node) -> bool:
+    """Return whether the node is known to keep its volumes on a file system that cannot clone files."""
+    return bool(node.description.volume_filesystem) and not node.description.volume_reflinks
 
 
 def failing(volume: Volume) -> Mapping[str, str]:

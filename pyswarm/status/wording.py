@@ -143,7 +143,11 @@ TEXT: dict[str, Template] = {
     # Volumes.
     Code.COPIES_MISSING: _copies_missing,  # 0.2.0
     Code.COPY_FAILED: "{detail}",
+    Code.FAILOVER_BLOCKED: "failover cannot take effect: {detail}",
     Code.BACKUP_FAILED: "{detail}",
+    Code.PRUNE_FAILED: "the backup was made, but old ones were not removed: {detail}",
+    Code.PROTECTION_LATE: "its {kind} is overdue",
+    Code.VOLUME_UNPROTECTED: "each node has its own volume of this name, so none of them is protected",
     Code.MOVE_FAILED: "volume {volume}: {detail}",
     Code.MOVE_NODE_REMOVED: "node {node} was removed",
     Code.MOVE_NODE_UNREACHABLE: "node {node} is unreachable",

@@ -131,6 +131,10 @@ def _kept(spec: VolumeSpec) -> Problems:
     copied, backup = spec.copies > 1, spec.backup
     if copied and spec.per_node:
         yield FieldProblem(("copies",), "each node has its own (per_node): leave one of the two out")
+    if backup is not None and spec.per_node:
+        yield FieldProblem(
+            ("backup",), "each node has its own volume (per_node): remove one of the two settings"
+        )
     if (copied or backup) and (spec.driver.options.get("device") or spec.driver.options.get("type")):
         yield FieldProblem(
             ("copies",), "copies and backup: the content is not on the node: leave them out", names_field=True

@@ -68,6 +68,44 @@ def test_data_go_where_their_service_goes(swarm: LabCluster, tmp_path: Path) -> 
         swarm.cli("node", "update", "--availability", "active", other)
 
 
+PAIR = """
+services:
+  db:
+    image: {image}
+    stop_grace_period: 1s
+    command: sleep 1000000
+    volumes: [data:/data, wal:/wal]
+    deploy: {{placement: {{constraints: [node.role==worker]}}}}
+volumes:
+  data: &protected
+    x-pyswarm: {{copies: 2, every: 10s, backup: {{to: {repository}, secret: pair-backups, keep: {{last: 2}}}}}}
+  wal: *protected
+"""
+
+
+@pytest.mark.skipif(shutil.which("restic") is None, reason="the package restic is needed")
+def test_two_volumes_are_replicated_backed_up_and_restored_together(
+    swarm: LabCluster, tmp_path: Path
+) -> None:
+    (tmp_path / "secret").write_text("RESTIC_PASSWORD=secret\n")
+    (tmp_path / "compose.yml").write_text(PAIR.format(image=WEB, repository=tmp_path / "backups"))
+    swarm.cli("secret", "create", "pair-backups", str(tmp_path / "secret"))
+    swarm.cli("stack", "deploy", "-d", "-c", str(tmp_path / "compose.yml"), "pair")
+    try:
+        swarm.wait_running("pair_db", 1)
+        swarm.cli("exec", "pair_db.1", "sh", "-c", "echo saved | tee /data/f /wal/f")
+        until(lambda: swarm.cli("volume", "ls").count("(copy)") == 2, "both volumes have a replica")
+        _, snapshot = swarm.cli("volume", "backup", "pair_data").split()
+        assert swarm.cli("volume", "backups", "-q", "pair_data").split() == [snapshot]
+        assert "the content matches" in swarm.cli("volume", "verify", "pair_wal")
+        swarm.cli("exec", "pair_db.1", "sh", "-c", "echo spoiled | tee /data/f /wal/f")
+        swarm.cli("volume", "restore", "--snapshot", snapshot, "pair_data")
+        swarm.wait_running("pair_db", 1)
+        assert swarm.cli("exec", "pair_db.1", "cat", "/data/f", "/wal/f") == "saved\nsaved\n"
+    finally:
+        swarm.cli("stack", "rm", "pair")
+
+
 def _copies(swarm: LabCluster) -> list[str]:
     return [line.split()[2] for line in swarm.cli("volume", "ls").splitlines() if "shop_data" in line]
 

@@ -573,7 +573,11 @@ def _set_rest(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
     if key == "rebalance":
         return replace(spec, rebalance=value)
     if key in ("volume", "reads"):
-        mounts = (Mount(source=value, target="/data", read_only=key == "reads"),)
+        targets = ("/data", "/second")
+        mounts = tuple(
+            Mount(source=name, target=target, read_only=key == "reads")
+            for name, target in zip(value.split("+"), targets, strict=False)
+        )
         return replace(spec, task=replace(task, container=replace(task.container, mounts=mounts)))
     if key == "volumes_per_slot":
         return replace(spec, volumes_per_slot=value == "true")

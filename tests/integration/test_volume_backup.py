@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import socket
 import subprocess
 import time
 from collections.abc import AsyncGenerator
@@ -13,14 +14,23 @@ from pathlib import Path
 
 import pytest
 
-from node_agent.volumes.backup import Repository, VolumeBackups
+from node_agent.volumes.backup import BackupJob, VolumeBackups
+from node_agent.volumes.restic import Repository, run_restic
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.status.backups import choose_group
 from tests.integration.test_volume_copy import _fill, _seen
 
 pytestmark = [
     pytest.mark.root,
     pytest.mark.skipif(shutil.which("restic") is None, reason="the package restic is needed"),
 ]
+
+
+async def _save(backups, repository, data, still, keep, provisional=False) -> str:
+    job = BackupJob(repository=repository, data=data, keep=keep, provisional=provisional)
+    (snapshot,) = await backups.save([job], still)
+    await backups.prune(job)
+    return snapshot
 
 
 async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
@@ -41,8 +51,8 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
         yield
         (data / "last").write_text("written after it")
 
-    first = await backups.save(repository, data, still, {})
-    assert await backups.save(repository, data, still, {"last": "2"}) != first
+    first = await _save(backups, repository, data, still, {})
+    assert await _save(backups, repository, data, still, {"last": "2"}) != first
     for snapshot, then in ((first, seen[0]), ("latest", seen[1])):
         await backups.load(repository, snapshot, tmp_path / "back")
         assert _seen(tmp_path / "back") == then
@@ -50,15 +60,15 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
         with pytest.raises(NotFound, match="none of its backups"):
             await backups.load(replace(repository, volume=volume), snapshot, tmp_path / "back")
     _die_at_work(repository, tmp_path, "backup", "--stdin")
-    await backups.save(repository, data, still, {"last": "2"})
-    assert first[:8] not in {each["short_id"] for each in await backups.list(repository)}
+    await _save(backups, repository, data, still, {"last": "2"})
+    assert first[:8] not in {each["id"][:8] for each in await backups.list(repository)}
     assert len(await backups.list(repository)) == 2
 
     other = Repository(to=repository.to, secret="RESTIC_PASSWORD=guessed", volume="data")
     with pytest.raises(Invalid, match="wrong password"):
         await backups.load(other, "latest", tmp_path / "back")
     with pytest.raises(Invalid, match="wrong password"):
-        await backups.save(other, data, still, {})
+        await _save(backups, other, data, still, {})
     with pytest.raises(Invalid, match="has no RESTIC_PASSWORD"):
         await backups.list(Repository(to=repository.to, secret="", volume="data"))
     assert sorted(each.name for each in (tmp_path / "volumes").iterdir()) == ["data"]
@@ -81,7 +91,7 @@ async def test_a_first_backup_with_a_newer_restic(tmp_path: Path, monkeypatch: p
     program = tmp_path / "bin" / "restic"
     program.parent.mkdir()
     own = shutil.which("restic")
-    program.write_text(f'#!/bin/sh\n{own} "$@" && exit\ncase "$*" in *config*) exit 10;; esac\nexit 1\n')
+    program.write_text(f'#!/bin/sh\n{own} "$@" && exit\ncase "$*" in *unlock*) exit 10;; esac\nexit 1\n')
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
     data = tmp_path / "data"
@@ -92,7 +102,7 @@ async def test_a_first_backup_with_a_newer_restic(tmp_path: Path, monkeypatch: p
         yield
 
     repository = Repository(to=str(tmp_path / "backups"), secret="RESTIC_PASSWORD=secret", volume="data")
-    assert await VolumeBackups(tmp_path / "volumes").save(repository, data, nobody, {})
+    assert await _save(VolumeBackups(tmp_path / "volumes"), repository, data, nobody, {})
 
 
 def _volume(tmp_path: Path) -> tuple[VolumeBackups, Repository, Path]:
@@ -107,18 +117,18 @@ async def test_a_file_that_changed_with_the_same_size_and_mtime_is_backed_up(tmp
     for content in ("old", "new"):
         (data / "f").write_text(content)
         os.utime(data / "f", (1000, 1000))
-        await backups.save(repository, data, nullcontext, {})
+        await _save(backups, repository, data, nullcontext, {})
     await backups.load(repository, "latest", tmp_path / "back")
     assert (tmp_path / "back" / "f").read_text() == "new"
 
 
 async def test_an_exclusive_lock_left_by_a_power_cut_blocks_nothing(tmp_path: Path) -> None:
     backups, repository, data = _volume(tmp_path)
-    await backups.save(repository, data, nullcontext, {})
+    await _save(backups, repository, data, nullcontext, {})
     locks = Path(repository.to) / "locks"
     _die_at_work(repository, tmp_path, "check")
     await backups.load(repository, "latest", tmp_path / "back")
-    await backups.save(repository, data, nullcontext, {"last": "1"})
+    await _save(backups, repository, data, nullcontext, {"last": "1"})
     assert not list(locks.iterdir())
 
 
@@ -126,12 +136,44 @@ async def test_a_new_volume_leaves_the_backups_of_its_predecessor_alone(tmp_path
     backups, repository, data = _volume(tmp_path)
     lost, new = replace(repository, series="lost"), replace(repository, series="new")
     (data / "f").write_text("precious")
-    good = await backups.save(lost, data, nullcontext, {"last": "1"}, provisional=True)
+    good = await _save(backups, lost, data, nullcontext, {"last": "1"}, provisional=True)
     (data / "f").write_text("freshly initialised")
-    await backups.save(new, data, nullcontext, {"last": "1"}, provisional=True)
+    await _save(backups, new, data, nullcontext, {"last": "1"}, provisional=True)
     assert await backups.load(new, "latest", tmp_path / "back") == "lost"
     assert (tmp_path / "back" / "f").read_text() == "precious"
 
-    confirmed = await backups.save(new, data, nullcontext, {"last": "1"})
+    confirmed = await _save(backups, new, data, nullcontext, {"last": "1"})
     assert {each["id"][:8] for each in await backups.list(new)} == {good[:8], confirmed[:8]}
     assert await backups.load(new, "latest", tmp_path / "back") == "new"
+
+
+async def test_a_group_is_backed_up_at_one_moment_and_verified(tmp_path: Path) -> None:
+    backups, repository, data = _volume(tmp_path)
+    wal = tmp_path / "wal"
+    wal.mkdir()
+    (data / "f").write_text("content")
+    jobs = [BackupJob(repository=replace(repository, volume=path.name), data=path) for path in (data, wal)]
+    ids = await backups.save(jobs, nullcontext)
+    listed = {job.repository.volume: await backups.list(job.repository) for job in jobs}
+    assert [each["id"][:8] for each in choose_group(listed, "wal", "latest").values()] == [
+        id[:8] for id in ids
+    ]
+    assert (await backups.verify(repository, "latest"))["size"] == len("content")
+
+    other = f"pyswarm:checksum={listed['wal'][0]['checksum']}"
+    await run_restic(repository, tmp_path, tmp_path, "tag", "--set", f"data,{other}", ids[0])
+    with pytest.raises(Invalid, match="restores different content"):
+        await backups.verify(repository, "latest")
+    assert not list((tmp_path / "volumes").iterdir())
+
+
+async def test_a_server_that_never_answers_ends_the_backup_before_any_freeze(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("node_agent.volumes.restic.STALL", 0.5)
+    backups, repository, data = _volume(tmp_path)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        silent = replace(repository, to=f"rest:http://127.0.0.1:{server.getsockname()[1]}/")
+        with pytest.raises(Invalid, match="no progress"):
+            await backups.save([BackupJob(repository=silent, data=data)], pytest.fail)
+    assert not list((tmp_path / "volumes").iterdir())

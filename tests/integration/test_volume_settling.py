@@ -154,16 +154,16 @@ async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
     users: Sequence[str] = ("gone", "a", "b")
     worker = Worker()
     stillness = VolumeFreezer(tmp_path / "still", lambda name: users, worker)
-    async with stillness.hold("data", FreezeHooks(before=["lock"], after=["unlock"])):
+    async with stillness.hold({"data": FreezeHooks(before=["lock"], after=["unlock"])}):
         worker.said.append("now")
-        copy = (tmp_path / "still" / "data.json").read_text()
+        copy = next((tmp_path / "still").iterdir()).read_text()
     said = ["lock in a", "freeze a", "freeze b", "now", "let go a", "let go b", "unlock in a"]
     assert worker.said == said
     assert not list((tmp_path / "still").iterdir())
 
     worker.said.clear()
     with pytest.raises(Invalid, match="before exited 1"):
-        async with stillness.hold("data", FreezeHooks(before=["false"], after=["unlock"])):
+        async with stillness.hold({"data": FreezeHooks(before=["false"], after=["unlock"])}):
             raise AssertionError("nobody stands still")
     assert worker.said == ["false in a"]
 
@@ -183,7 +183,9 @@ async def test_whoever_was_just_frozen_goes_on_when_the_copy_is_broken_off(tmp_p
 
     worker = Interrupted()
     with pytest.raises(asyncio.CancelledError):
-        async with VolumeFreezer(tmp_path / "still", lambda name: ["a"], worker).hold("data", FreezeHooks()):
+        async with VolumeFreezer(tmp_path / "still", lambda name: ["a"], worker).hold(
+            {"data": FreezeHooks()}
+        ):
             raise AssertionError("it was broken off")
     assert worker.said == ["freeze a", "let go a"]
 

@@ -677,6 +677,36 @@ def test_what_is_said_of_copies_and_backups_is_checked(stack: Convert, said: str
         stack(KEPT.format(said))
 
 
+@pytest.mark.parametrize(
+    ("other", "data", "logs", "words"),
+    [
+        ("", "{copies: 2, failover: 1m}", "{}", r"(?s)x-pyswarm.failover.*logs has to fail over with it"),
+        ("", "{copies: 2, failover: 1m}", "{per_node: true}", ""),
+        ("", "{copies: 2, failover: 1m}", "{copies: 2}", ""),
+        ("volumes: [logs:/l]", "{copies: 2, failover: 1m}", "{copies: 2}", "would not be stopped"),
+        ("volumes: [data:/d], deploy: {mode: global}", "{copies: 2}", "{}", "copies cannot take effect"),
+        (
+            "volumes: [data:/d], deploy: {mode: global}",
+            "{backup: {to: /b, secret: s}}",
+            "{}",
+            "backup cannot",
+        ),
+        ("volumes: ['data:/d:ro'], deploy: {mode: global}", "{copies: 2}", "{}", ""),
+        ("", "{per_node: true, backup: {to: /b, secret: s}}", "{}", "each node has its own"),
+    ],
+)
+def test_protection_that_cannot_take_effect_is_refused(stack: Convert, other, data, logs, words) -> None:
+    text = (
+        f"services: {{db: {{image: x, volumes: [data:/data, logs:/logs]}}, other: {{image: x, {other}}}}}\n"
+        f"volumes: {{data: {{x-pyswarm: {data}}}, logs: {{x-pyswarm: {logs}}}}}\n"
+    )
+    if words:
+        with pytest.raises(ComposeErrors, match=words):
+            stack(text)
+    else:
+        assert len(stack(text).volumes) == 2
+
+
 def test_a_service_is_built_after_those_that_it_is_built_on(stack, tmp_path):
     specs = stack(
         "services:\n  app: {build: {context: ., additional_contexts: {b: 'service:base'}, ssh: [default, k=key]}}\n"

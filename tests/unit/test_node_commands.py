@@ -82,6 +82,8 @@ VALUES: dict[str, st.SearchStrategy[Any]] = {
     "tuple[Way, ...]": st.just(()),
     "tuple[End, ...]": st.just(()),
     "Mapping[str, Any]": st.dictionaries(TEXT, TEXT | st.booleans(), max_size=2),
+    "Mapping[str, Still]": st.just({"data": {"before": ["sync"]}}),
+    "Mapping[str, Mapping[str, str]]": st.just({"data": {"label": "value"}}),
     "Mapping[str, str]": st.dictionaries(TEXT, TEXT, max_size=2),
     "Mapping[str, Sequence[str]]": LISTS,
     "Mapping[str, Sequence[str]] | None": st.none() | LISTS,

@@ -66,7 +66,7 @@ def test_a_node_whose_tasks_have_their_own_gets_no_copy() -> None:
 def test_a_slots_own_volume_is_copied_like_the_volume_that_it_stands_for() -> None:
     stage = _stage("volume data copies=2", "create db image=a:1 volume=data replicas=2 volumes_per_slot=true")
     found = due(stage.view, stage.now).copies
-    assert sorted(each.volume.spec.name for each in found) == ["data.1", "data.2"]
+    assert sorted(volume.spec.name for each in found for volume in each.volumes) == ["data.1", "data.2"]
 
 
 def test_backups_are_due_when_asked_for_and_by_the_clock() -> None:
@@ -114,6 +114,6 @@ def test_only_scheduled_backups_of_a_new_volume_are_provisional() -> None:
     first = next_backup(new, 100.0)
     assert (first.series, first.provisional_until) == ("v", 100.0 + PROVISIONAL)
     assert next_backup(replace(new, backups=first), 200.0).provisional_until == first.provisional_until
-    assert not next_backup(replace(new, backups=replace(first, asked=150.0)), 200.0).provisional_until
+    assert not next_backup(replace(new, backups=first), 200.0, asked=True).provisional_until
     upgraded = replace(new, backups=replace(new.backups, snapshot="of 0.2.0"))
     assert not next_backup(upgraded, 100.0).provisional_until

@@ -11,9 +11,10 @@ import pytest
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
 from manager.state import Changed, State
+from manager.volumes.backups import BackupScheduler
 from manager.volumes.copy import Copy, Locks
 from manager.volumes.mover import VolumeMover
-from manager.volumes.replicator import VolumeKeeper
+from manager.volumes.replicator import VolumeReplicator
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
@@ -145,7 +146,7 @@ async def test_backups_to_the_same_place_take_turns() -> None:
     """Two that make a repository there at the same time spoil it."""
     ids, clock = RandomIds(), SystemClock()
     controller, broker = Controller(MemoryStore(), State(ids), (), clock), LogBroker(ids)
-    keeper = VolumeKeeper(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
+    keeper = BackupScheduler(controller, broker, clock, ids, Locks(asyncio.Lock), bytes)
     at_work: list[str] = []
     most, made = 0, asyncio.Semaphore(0)
 
@@ -185,14 +186,14 @@ async def test_backups_to_the_same_place_take_turns() -> None:
 async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest.MonkeyPatch) -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    keeper = VolumeKeeper(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    keeper = BackupScheduler(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
     begun = asyncio.Semaphore(0)
 
     async def endless(*_: object) -> None:
         begun.release()
         await asyncio.Event().wait()
 
-    monkeypatch.setattr(Copy, "back_up", endless)
+    monkeypatch.setattr("manager.volumes.backups.ask_node", endless)
     spec = VolumeSpec(name="data", backup=BackupSpec(to="/backups", secret="key", every=3600.0))
     volume = Volume(id="v", spec=spec, node_id="n1")
     home, key = (
@@ -211,7 +212,7 @@ async def test_backups_go_on_after_one_that_a_move_broke_off(monkeypatch: pytest
 async def test_a_copy_that_has_no_place_is_told_of_until_it_has_one() -> None:
     ids, clock = RandomIds(), SystemClock()
     controller = Controller(MemoryStore(), State(ids), (), clock)
-    keeper = VolumeKeeper(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    keeper = VolumeReplicator(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
     said = asyncio.Queue[str]()
     controller.observe(
         lambda _, changes: [said.put_nowait(c.obj.copy_trouble) for c in changes if c.obj.id == "v"]

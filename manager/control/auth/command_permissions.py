@@ -99,6 +99,8 @@ RULES: Mapping[str, Rule] = {
     "volume.ls": _somewhere("viewer"),  # and of it what is theirs: `shown`
     "volume.copies": _volumes,
     "volume.create": _volume,
+    "volume.backups": _volume,
+    "volume.verify": _volume,
     "volume.rm": _volume,
     "volume.prune": _everywhere("operator"),
     "trash.ls": _everywhere("viewer"),

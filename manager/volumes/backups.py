@@ -1,0 +1,161 @@
+"""The leader backs up consistency groups when they are due, and gives clients access to their backups.
+
+Backups share no lock with replicas and moves, so a backup server that hangs delays only the backups to that server.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, replace
+
+from manager.controller import Controller
+from manager.dispatcher.broker import LogBroker
+from manager.orchestrator.volume_replication import backups_due, next_backup
+from manager.state import View
+from manager.volumes.copy import ask_node, backup_of, is_current
+from manager.volumes.work import ScheduledWork
+from pyswarm.api import NodeCommand
+from pyswarm.api.node_commands import BackUpVolumes, GroupBackedUp, ListBackups, VerifyBackup, read
+from pyswarm.clock import rfc3339
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import Volume, VolumeBackups
+from pyswarm.status.backups import LATEST, choose_backup
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_backup_failure
+
+log = logging.getLogger(__name__)
+
+TURN = 30.0
+"""Seconds after which a running backup no longer counts against the limit of concurrent ones."""
+LOOKUP = 8.0
+"""Seconds that a deploy waits to learn whether its new volumes already have backups."""
+
+REPOSITORY_VERBS = (ListBackups.verb, VerifyBackup.verb)
+Unseal = Callable[[bytes], bytes]
+
+
+@dataclass(eq=False)
+class BackupScheduler(ScheduledWork):
+    """Makes backups for as long as this manager leads."""
+
+    async def _start_due(self, group: asyncio.TaskGroup) -> float:
+        now = self._clock.now()
+        groups, soonest = await self._controller.read(lambda view: backups_due(view, now))
+        for volumes in groups:
+            if self._idle(volumes):
+                self._start(group, volumes, self._back_up(volumes))
+        return soonest - now
+
+    async def _back_up(self, volumes: Sequence[Volume]) -> None:
+        began, asked = self._clock.now(), any(v.backups.asked > v.backups.tried for v in volumes)
+        status = {volume.id: next_backup(volume, began, asked=asked) for volume in volumes}
+        # Two processes that create a repository at the same time corrupt it, and pruning needs it exclusively.
+        repositories = (volume.spec.backup.to for volume in volumes if volume.spec.backup is not None)
+        try:
+            async with self._holding(repositories), self._turn():
+                at = self._clock.now()
+                done = await self._ask_home(volumes, status, at)
+            failure = reason(Code.PRUNE_FAILED, detail=done["prune_error"]) if done["prune_error"] else None
+            for volume, snapshot in zip(volumes, done["snapshots"], strict=True):
+                status[volume.id] = replace(
+                    status[volume.id], at=at, snapshot=snapshot, freeze=done["freeze"]
+                )
+        except PyswarmError as error:
+            failure = reason(Code.BACKUP_FAILED, detail=await self._describe(error))
+            log.warning("cannot back up %s: %s", ", ".join(v.spec.name for v in volumes), failure.text)
+
+        def change(now: Volume) -> Volume:
+            return replace(
+                now,
+                backups=with_backup_failure(replace(status[now.id], asked=now.backups.asked), failure, began),
+            )
+
+        await self._record(volumes, change)
+
+    async def _ask_home(
+        self, volumes: Sequence[Volume], status: Mapping[str, VolumeBackups], now: float
+    ) -> GroupBackedUp:
+        home = volumes[0].node_id
+        current, plain = await self._controller.read(
+            lambda view: (is_current(view, home), [backup_of(view, each, self._unseal) for each in volumes])
+        )
+        requests = [
+            replace(
+                request,
+                series=status[volume.id].series,
+                provisional=now < status[volume.id].provisional_until,
+            )
+            for volume, request in zip(volumes, plain, strict=True)
+        ]
+        if current:
+            return await ask_node(
+                self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
+            )
+        # An older agent knows no series: it would prune the backups of the volume's predecessors too.
+        made = [await ask_node(self._broker, home, replace(request, keep={})) for request in requests]
+        return {"snapshots": [each["snapshot"] for each in made], "freeze": 0.0, "prune_error": ""}
+
+    @asynccontextmanager
+    async def _turn(self) -> AsyncGenerator[None]:
+        await self._turns.acquire()
+        held = [self._turns]
+
+        def release() -> None:
+            if held:
+                held.pop().release()
+
+        timer = asyncio.get_running_loop().call_later(TURN, release)
+        try:
+            yield
+        finally:
+            timer.cancel()
+            release()
+
+
+def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
+    """Return the command that lists the volume's backups. Raises Invalid if it has no repository or secret."""
+    backup = backup_of(view, volume, unseal)
+    return ListBackups(name=backup.name, to=backup.to, secret=backup.secret)
+
+
+def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
+    """Fill the repository and its secret into a client's command about backups, replacing any that the client gave. By
+    default it goes to the volume's home, which is known to reach the repository."""
+    asked = read(VerifyBackup, command.args)  # it has the arguments of both
+    volume = view.by_name(Volume, asked.name)
+    if volume is None:
+        raise NotFound(f"no such volume: {asked.name}")
+    backup = backup_of(view, volume, unseal)
+    node = command.node or (volume.node_id if view.is_ready(volume.node_id) else "")
+    return replace(command, node=node, args=replace(asked, to=backup.to, secret=backup.secret).arguments())
+
+
+async def notes_on_existing_backups(
+    controller: Controller, broker: LogBroker, unseal: Unseal, created: Iterable[str], own_node: str
+) -> Sequence[str]:
+    """Return a warning for each newly created volume (by id) whose repository has backups under its name."""
+
+    def request(view: View, volume: Volume) -> tuple[str, ListBackups]:
+        home = (view.get(Volume, volume.id) or volume).node_id
+        return home or own_node, list_request(view, volume, unseal)
+
+    async def note(volume: Volume) -> str:
+        with suppress(PyswarmError, TimeoutError):  # the first backup reports what is wrong
+            async with asyncio.timeout(LOOKUP):
+                backups = await ask_node(broker, *await controller.read(lambda view: request(view, volume)))
+            name, latest = volume.spec.name, choose_backup(backups, LATEST)
+            made = f"{rfc3339(latest['time'])[:19]}Z"
+            return (
+                f"volume {name} is new, but backups of that name exist, the latest from {made}. "
+                f"`pyswarm volume restore {name}` brings it back; `pyswarm volume backups {name}` lists them"
+            )
+        return ""
+
+    if not (ids := list(created)):
+        return ()
+    found = await controller.read(lambda view: [view.get(Volume, id) for id in ids])
+    notes = await asyncio.gather(*(note(each) for each in found if each and each.spec.backup is not None))
+    return list(filter(None, notes))

@@ -1,0 +1,90 @@
+"""Replicate the volumes of a consistency group to one node, from one snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+
+from manager.dispatcher.broker import LogBroker
+from manager.orchestrator.volume_replication import Due, copy_on
+from manager.state import View
+from manager.volumes.copy import ask_node, converse, copy_between, first_data, is_current, result_of, still_of
+from pyswarm.api import AnswerInput, NodeCommand
+from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
+from pyswarm.clock import Clock, IdSource
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import VolumeCopy
+
+LONG_PASS = 10.0
+"""Seconds. After a longer live pass another one follows, so that fewer changes are left for the freeze."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Replicated:
+    """The outcome of a `GroupCopy`."""
+
+    copy: VolumeCopy
+    """The record of the new replica, the same for each volume."""
+    kept: Mapping[str, str]
+    """By volume: the name under which the target has kept data of its own, "" for none."""
+
+
+class GroupCopy:
+    """Live passes of each volume, one snapshot of all, its transfer, and one switch on the target."""
+
+    def __init__(self, view: View, broker: LogBroker, due: Due) -> None:
+        self._broker = broker
+        self._volumes = {volume.spec.name: volume for volume in due.volumes}
+        self._source, self._target = due.volumes[0].node_id, due.node_id
+        self._source_is_current = is_current(view, self._source)
+        self._target_is_current = is_current(view, self._target)
+        self._copies = {name: copy_between(view, broker, v, due.node_id) for name, v in self._volumes.items()}
+
+    async def run(self, clock: Clock, ids: IdSource) -> Replicated:
+        """Make the replicas. After a failure the target has its previous ones, and nothing else."""
+        try:
+            known = await self._live_passes(clock, ids)
+            at, number = clock.now(), ids.new_id()
+            freeze = await self._snapshot(number, known)
+            kept = await self._settle(at)
+        except PyswarmError:
+            with suppress(PyswarmError):  # an unreachable target cleans up at its next transfer
+                for copy in self._copies.values():
+                    await copy.discard_incoming()
+            raise
+        return Replicated(
+            copy=VolumeCopy(node_id=self._target, at=at, known=number, freeze=freeze), kept=kept
+        )
+
+    async def _live_passes(self, clock: Clock, ids: IdSource) -> Mapping[str, str]:
+        replicas = {name: copy_on(volume, self._target) for name, volume in self._volumes.items()}
+        known = {name: "" if replica is None else replica.known for name, replica in replicas.items()}
+        for _ in range(2):
+            began = clock.monotonic()
+            known = {name: await copy.bring(ids.new_id(), known[name]) for name, copy in self._copies.items()}
+            if clock.monotonic() - began < LONG_PASS:
+                break
+        return known
+
+    async def _snapshot(self, number: str, known: Mapping[str, str]) -> float:
+        """Transfer the remaining changes as of one moment, and return the seconds of the freeze."""
+        if not self._source_is_current:  # it can only freeze for one volume at a time
+            for name, copy in self._copies.items():
+                await copy.finish(number, known[name], self._volumes[name].spec)
+            return 0.0
+        hooks = {name: still_of(volume.spec) for name, volume in self._volumes.items()}
+        asked = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=self._target_is_current)
+        async with converse(self._broker, self._source, asked, eof=False) as snapshot:
+            freeze = float(await first_data(snapshot))
+            for name, copy in self._copies.items():
+                await copy.send_staged(number, known[name])
+            await snapshot.send(AnswerInput(command=NodeCommand(eof=True)))
+            await result_of(snapshot)
+        return freeze
+
+    async def _settle(self, at: float) -> Mapping[str, str]:
+        labels = {name: dict(volume.spec.labels) for name, volume in self._volumes.items()}
+        if self._target_is_current:
+            return await ask_node(self._broker, self._target, SettleVolumes(labels=labels, copied=at))
+        return {name: await copy.settle(labels[name], copied=at) for name, copy in self._copies.items()}

@@ -1,0 +1,427 @@
+"""Transfer only the changed blocks of large files. A program of its own, so that hashing never stalls the agent.
+
+    blocks.py pack  SOURCE WORK MANIFESTS COMMAND...        write records to stdout, then exec COMMAND
+    blocks.py apply TARGET RESERVE COMMAND...               apply records from stdin, then exec COMMAND
+    blocks.py clone SOURCE NAMES TARGET                     reflink files into another tree
+
+The records precede the tar archive of a pass on the same stream; COMMAND is the tar that writes or reads the rest.
+For each large file the sender keeps a manifest: the hash of every block sent, zeros for holes. The receiver checks a
+patched file against a checksum of the whole file, so a wrong manifest or a damaged replica cannot go unnoticed.
+
+Containers can replace a directory with a symlink at any time, so no path below a volume is opened through a symlink.
+This file is run by its path and imports nothing from pyswarm, because it starts while containers are frozen.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import hashlib
+import json
+import os
+import signal
+import stat
+import struct
+import sys
+import zlib
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import cache, partial
+from pathlib import Path
+from typing import Any, BinaryIO
+
+BLOCK = 4096
+FAILED, DIVERGED = 2, 3
+"""Exit codes. DIVERGED: the receiver does not have the file that a patch was made for."""
+FICLONE = 0x40049409
+"""See ioctl_ficlone(2)."""
+
+_CHUNK = 256 * BLOCK
+_HASH = 16
+_HEADER, _OFFSET = struct.Struct("!cI"), struct.Struct("!Q")
+_DIRECTORY, _OPEN, _DATA, _CLOSE, _END = (bytes([kind]) for kind in b"ROBCE")
+_GONE = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
+
+Attributes = dict[str, Any]  # Any: JSON
+
+
+class Diverged(Exception):
+    """The receiver's file is not the one that the manifest describes."""
+
+
+# ------------------------------------------------------------------------------------------------ the sender
+
+
+def pack(source: Path, work: Path, manifests: Path, out: BinaryIO) -> None:
+    """Write the records for the files in `work/large` and update their manifests."""
+    manifests.mkdir(exist_ok=True)
+    if known := {entry.name for entry in manifests.iterdir()}:
+        for replaced in (work / "gone", work / "names"):  # the receiver removes these, or tar replaces them
+            for key in known.intersection(map(_key, _names(replaced))):
+                (manifests / key).unlink(missing_ok=True)
+    for name in _names(work / "directories"):
+        _put(out, _DIRECTORY, name)
+    for name in _names(work / "large"):
+        with _described(name, "read"), _opened(source, name) as file:
+            if file is not None:
+                _pack_file(file, name, manifests / _key(name), out)
+    _put(out, _END, b"")
+    out.flush()
+
+
+def _pack_file(file: int, name: bytes, manifest: Path, out: BinaryIO) -> None:
+    size, attributes, patch = os.fstat(file).st_size, _attributes(file), manifest.exists()
+    _put(out, _OPEN, json.dumps({"name": name.hex(), "size": size, "patch": patch}).encode())
+    checksum = 0
+    with _closing(os.open(manifest, os.O_RDWR | os.O_CREAT, 0o600)) as hashes:
+        os.ftruncate(hashes, _blocks_in(size) * _HASH)
+        for start, end, is_data in _chunks(file, size):
+            place = start // BLOCK * _HASH
+            old = os.pread(hashes, _blocks_in(end - start) * _HASH, place)
+            if not is_data and old == bytes(len(old)):
+                continue
+            data = _read_blocks(file, start, end)
+            new = _hashes(data)
+            checksum = _add_to_checksum(checksum, start, new)
+            if (joined := b"".join(new)) != old:
+                for first, last in _changed_runs(old, new):
+                    changed = data[first * BLOCK : min(last * BLOCK, end - start)]
+                    _put(out, _DATA, _OFFSET.pack(start + first * BLOCK) + changed)
+                os.pwrite(hashes, joined, place)
+    _put(out, _CLOSE, json.dumps({**attributes, "checksum": checksum}).encode())
+
+
+def _changed_runs(old: bytes, new: Sequence[bytes]) -> Iterator[tuple[int, int]]:
+    """Yield the ranges of consecutive blocks whose hash differs."""
+    first = None
+    for index, digest in enumerate(new):
+        same = old.startswith(digest, index * _HASH)
+        if first is None and not same:
+            first = index
+        elif first is not None and same:
+            yield first, index
+            first = None
+    if first is not None:
+        yield first, len(new)
+
+
+def _put(out: BinaryIO, kind: bytes, payload: bytes) -> None:
+    out.write(_HEADER.pack(kind, len(payload)))
+    out.write(payload)
+
+
+def _key(name: bytes) -> str:
+    return hashlib.sha256(name).hexdigest()
+
+
+def clone(source: Path, names: Path, target: Path) -> None:
+    """Reflink the named files into `target`, with their attributes."""
+    for name in _names(names):
+        with _described(name, "cloned"), _opened(source, name) as file:
+            if file is not None:
+                with _created(target, name) as copy:
+                    fcntl.ioctl(copy, FICLONE, file)
+                    _set_attributes(copy, _attributes(file))
+
+
+# ------------------------------------------------------------------------------------------------ the receiver
+
+
+def apply(target: Path, reserve: int, stream: int) -> None:
+    """Apply the records of `pack`, leaving `reserve` bytes free. Nothing after the last record is read."""
+    require_space = partial(_require_space, target, reserve)
+    while (record := _get(stream))[0] != _END:
+        kind, payload = record
+        if kind == _DIRECTORY:  # tar sets a directory's extended attributes, but never removes one
+            with suppress(FileNotFoundError, NotADirectoryError), _directory(target, payload) as directory:
+                _clear_xattrs(directory)
+        else:
+            header = json.loads(payload)
+            name = bytes.fromhex(header["name"])
+            opened = _unshared(target, name, require_space) if header["patch"] else _created(target, name)
+            with _described(name, "written"), opened as file:
+                closing = _apply_blocks(file, header["size"], stream, require_space)
+                if header["patch"] and _checksum(file) != closing["checksum"]:
+                    raise Diverged(f"the replica of {os.fsdecode(name)} differs from the original")
+                _set_attributes(file, closing)
+
+
+def _apply_blocks(file: int, size: int, stream: int, require_space: Callable[[int], None]) -> Attributes:
+    os.ftruncate(file, size)
+    while (record := _get(stream))[0] == _DATA:
+        (offset,), data = _OFFSET.unpack_from(record[1]), memoryview(record[1])[_OFFSET.size :]
+        require_space(len(data))
+        _write(file, data, offset)
+    return json.loads(record[1])
+
+
+@contextmanager
+def _unshared(root: Path, name: bytes, require_space: Callable[[int], None]) -> Generator[int]:
+    """Open a file for patching. A file that is hard-linked to the previous replica is copied first, so that the
+    previous replica stays complete."""
+    with _opened(root, name, os.O_RDWR) as old:
+        if old is None:
+            raise Diverged(f"the replica has no file {os.fsdecode(name)}")
+        status = os.fstat(old)
+        if status.st_nlink == 1:
+            yield old
+            return
+        with _created(root, name) as new:
+            try:
+                fcntl.ioctl(new, FICLONE, old)
+            except OSError:  # no reflinks on this file system
+                require_space(status.st_blocks * 512)
+                for start, end, is_data in _chunks(old, status.st_size):
+                    if is_data:
+                        _write(new, memoryview(os.pread(old, end - start, start)), start)
+            yield new
+
+
+def _require_space(directory: Path, reserve: int, need: int) -> None:
+    disk = os.statvfs(directory)
+    free = disk.f_bavail * disk.f_frsize
+    if need and need > free - reserve:
+        raise OSError(
+            errno.ENOSPC,
+            f"No space left on the receiving disk: {need / 1e6:.1f}MB needed, {free / 1e6:.1f}MB free, "
+            f"{reserve / 1e6:.1f}MB of that reserved for services",
+        )
+
+
+def _get(stream: int) -> tuple[bytes, bytes]:
+    kind, length = _HEADER.unpack(_read_exactly(stream, _HEADER.size))
+    return kind, _read_exactly(stream, length)
+
+
+def _read_exactly(stream: int, count: int) -> bytes:
+    parts: list[bytes] = []
+    while count:
+        if not (part := os.read(stream, count)):
+            raise OSError(errno.EPIPE, "the transfer ended early")
+        parts.append(part)
+        count -= len(part)
+    return b"".join(parts)
+
+
+def _write(file: int, data: memoryview, offset: int) -> None:
+    while data:
+        count = os.pwrite(file, data, offset)
+        data, offset = data[count:], offset + count
+
+
+# ------------------------------------------------------------------------------------------------ hashing
+
+
+@cache
+def _hasher() -> Callable[[bytes | memoryview], bytes]:
+    """Return the block hash: GMAC with a fixed key, used as a 128-bit checksum. It is about ten times as fast as
+    SHA-256 on processors without SHA instructions, and without reflinks containers stay frozen while it runs."""
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+    return partial(AESGCM(b"pyswarm blocks 1").encrypt, bytes(12), b"")
+
+
+@cache
+def _hash_of_zeros() -> bytes:
+    return _hasher()(bytes(BLOCK))
+
+
+def _hashes(data: memoryview) -> list[bytes]:
+    hasher = _hasher()
+    return [hasher(data[start : start + BLOCK]) for start in range(0, len(data), BLOCK)]
+
+
+def _add_to_checksum(checksum: int, start: int, hashes: Sequence[bytes]) -> int:
+    """Blocks of zeros do not count, because one side may store them as a hole."""
+    zeros = _hash_of_zeros()
+    numbered = enumerate(hashes, start // BLOCK)
+    return zlib.crc32(b"".join(_OFFSET.pack(n) + each for n, each in numbered if each != zeros), checksum)
+
+
+def _checksum(file: int) -> int:
+    checksum = 0
+    for start, end, is_data in _chunks(file, os.fstat(file).st_size):
+        if is_data:
+            checksum = _add_to_checksum(checksum, start, _hashes(_read_blocks(file, start, end)))
+    return checksum
+
+
+def _read_blocks(file: int, start: int, end: int) -> memoryview:
+    """Read a range, padded with zeros to whole blocks: also if the file has shrunk meanwhile."""
+    return memoryview(os.pread(file, end - start, start).ljust(_blocks_in(end - start) * BLOCK, b"\0"))
+
+
+def _blocks_in(size: int) -> int:
+    return -(-size // BLOCK)
+
+
+def _chunks(file: int, size: int) -> Iterator[tuple[int, int, bool]]:
+    """Cover a file with block-aligned ranges: start, end, and whether the range has data or is a hole."""
+    start = 0
+    while start < size:
+        end = _seek(file, start, os.SEEK_DATA, size) // BLOCK * BLOCK
+        is_data = end <= start
+        if is_data:
+            end = max(_blocks_in(_seek(file, start, os.SEEK_HOLE, size)) * BLOCK, start + BLOCK)
+        end = min(end, size)
+        for offset in range(start, end, _CHUNK):
+            yield offset, min(offset + _CHUNK, end), is_data
+        start = end
+
+
+def _seek(file: int, start: int, whence: int, size: int) -> int:
+    try:
+        return os.lseek(file, start, whence)
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return _blocks_in(size) * BLOCK
+
+
+# ------------------------------------------------------------------------------------------------ files
+
+
+def _names(file: Path) -> Iterator[bytes]:
+    """Yield the NUL-terminated names in a file."""
+    with file.open("rb") as names:
+        rest = b""
+        while data := names.read(_CHUNK):
+            *whole, rest = (rest + data).split(b"\0")
+            yield from whole
+
+
+@contextmanager
+def _closing(descriptor: int) -> Generator[int]:
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def _open_directory(root: Path, name: bytes, *, create: bool = False) -> int:
+    current = os.open(root, os.O_RDONLY | os.O_DIRECTORY)
+    for part in filter(None, name.split(b"/")):
+        with _closing(current) as parent:
+            if part == b"..":
+                raise OSError(errno.EINVAL, "the name leads out of the volume")
+            if create:
+                with suppress(FileExistsError):
+                    os.mkdir(part, 0o700, dir_fd=parent)  # tar sets its owner and mode later
+            current = os.open(part, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+    return current
+
+
+@contextmanager
+def _directory(root: Path, name: bytes, *, create: bool = False) -> Generator[int]:
+    with _closing(_open_directory(root, name, create=create)) as directory:
+        yield directory
+
+
+@contextmanager
+def _opened(root: Path, name: bytes, flags: int = os.O_RDONLY) -> Generator[int | None]:
+    """Open a regular file; None if the name is gone or is something else now. O_PATH keeps a device from being
+    opened."""
+    parent, _, base = name.rpartition(b"/")
+    try:
+        with _directory(root, parent) as directory:
+            found = os.open(base, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
+    except OSError as error:
+        if error.errno not in _GONE:
+            raise
+        found = None
+    if found is None:
+        yield None
+        return
+    with _closing(found):
+        if not stat.S_ISREG(os.fstat(found).st_mode):
+            yield None
+            return
+        with _closing(os.open(f"/proc/self/fd/{found}", flags)) as file:
+            yield file
+
+
+@contextmanager
+def _created(root: Path, name: bytes) -> Generator[int]:
+    """Create an empty file in place of any existing one."""
+    parent, _, base = name.rpartition(b"/")
+    with _directory(root, parent, create=True) as directory:
+        with suppress(FileNotFoundError):
+            os.unlink(base, dir_fd=directory)
+        with _closing(os.open(base, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=directory)) as file:
+            yield file
+
+
+def _attributes(file: int) -> Attributes:
+    """Return owner, mode, times and extended attributes, which include ACLs and capabilities."""
+    status, xattrs = os.fstat(file), dict[str, str]()
+    for name in _xattr_names(file):
+        with suppress(OSError):  # removed meanwhile
+            xattrs[os.fsencode(name).hex()] = os.getxattr(file, name).hex()
+    return {
+        "owner": (status.st_uid, status.st_gid),
+        "mode": stat.S_IMODE(status.st_mode),
+        "times": (status.st_atime_ns, status.st_mtime_ns),
+        "xattrs": xattrs,
+    }
+
+
+def _set_attributes(file: int, attributes: Attributes) -> None:
+    """The owner comes first: chown clears set-user-ID bits and capabilities."""
+    _clear_xattrs(file)
+    os.fchown(file, *attributes["owner"])
+    os.fchmod(file, attributes["mode"])
+    for name, value in attributes["xattrs"].items():
+        try:
+            os.setxattr(file, bytes.fromhex(name), bytes.fromhex(value))
+        except OSError as error:
+            if error.errno != errno.ENOTSUP:
+                raise
+    os.utime(file, ns=tuple(attributes["times"]))
+
+
+def _xattr_names(file: int) -> list[str]:
+    try:
+        return os.listxattr(file)
+    except OSError as error:
+        if error.errno != errno.ENOTSUP:
+            raise
+        return []
+
+
+def _clear_xattrs(file: int) -> None:
+    for name in _xattr_names(file):
+        with suppress(PermissionError):  # SELinux does not let its label be removed
+            os.removexattr(file, name)
+
+
+@contextmanager
+def _described(name: bytes, action: str) -> Generator[None]:
+    """Add the file's name to an I/O error."""
+    try:
+        yield
+    except OSError as error:
+        raise OSError(error.errno, f"{os.fsdecode(name)} cannot be {action}: {error.strerror}") from None
+
+
+def main(arguments: Sequence[str]) -> int:
+    try:
+        match arguments:
+            case ["pack", source, work, manifests, *command]:
+                with open(1, "wb", buffering=_CHUNK, closefd=False) as out:
+                    pack(Path(source), Path(work), Path(manifests), out)
+            case ["apply", target, reserve, *command]:
+                apply(Path(target), int(reserve), 0)
+            case ["clone", source, names, target]:
+                clone(Path(source), Path(names), Path(target))
+                return 0
+            case _:
+                raise ValueError(f"unknown arguments: {arguments}")
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores it, and the command would inherit that
+        os.execvp(command[0], command)
+    except Exception as error:  # a traceback would exit with 1, which from tar means success
+        sys.stderr.write(f"{error.strerror if isinstance(error, OSError) else error}\n")
+        return DIVERGED if isinstance(error, Diverged) else FAILED
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,78 @@
+"""The file system that holds the node's volumes: its free space, its type, and whether it has reflinks."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import os
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.volumes.blocks import FICLONE
+from node_agent.volumes.programs import shell
+from node_agent.volumes.trash import Trash
+from pyswarm.docker.human import decimal_size
+from pyswarm.errors import Invalid
+
+RESERVE_SHARE = 0.05
+MOST_RESERVE = 1 << 30
+
+
+def reserve(directory: Path) -> int:
+    """Return the bytes that replicas, snapshots and backups leave free for the services on this file system."""
+    disk = os.statvfs(directory)
+    return min(int(disk.f_blocks * disk.f_frsize * RESERVE_SHARE), MOST_RESERVE)
+
+
+def require_space(directory: Path, need: int, purpose: str) -> None:
+    """Raise Invalid unless `need` bytes can be written without touching the reserve."""
+    disk = os.statvfs(directory)
+    free, reserved = disk.f_bavail * disk.f_frsize, reserve(directory)
+    if need > free - reserved:
+        raise Invalid(
+            f"No space left for {purpose}: {decimal_size(need)} needed, {decimal_size(free)} free, "
+            f"{decimal_size(reserved)} of that reserved for services"
+        )
+
+
+async def make_space(directory: Path, need: int, purpose: str, trash: Trash | None) -> None:
+    """Like `require_space`, but first give up trash if that frees enough."""
+    disk = os.statvfs(directory)
+    short = need + reserve(directory) - disk.f_bavail * disk.f_frsize
+    if short > 0 and trash is not None:
+        entries = await asyncio.to_thread(trash.entries)
+        if sum(entry.size or 0 for entry in entries) >= short:
+            await asyncio.to_thread(trash.make_room, need)
+    require_space(directory, need, purpose)
+
+
+async def usage(directory: Path) -> int:
+    """Return the bytes that a tree takes on its disk. Files may vanish meanwhile."""
+    script = 'du --summarize --one-file-system --block-size=1 "$1" 2>/dev/null | cut -f1 || true'
+    return int((await shell(script, directory)).strip() or 0)
+
+
+def has_reflinks(directory: Path) -> bool:
+    """Return whether two files in the directory can share their blocks."""
+    if not directory.exists():  # the node has no volumes yet
+        directory = directory.parent
+    with (
+        suppress(OSError),
+        tempfile.TemporaryFile(dir=directory, buffering=0) as original,
+        tempfile.TemporaryFile(dir=directory) as clone,
+    ):
+        original.write(b"x")
+        fcntl.ioctl(clone, FICLONE, original.fileno())
+        return True
+    return False
+
+
+def filesystem_type(directory: Path) -> str:
+    """Return the type of the directory's file system, such as `ext4`."""
+    path, found = directory.resolve(), ("", "unknown")
+    for line in Path("/proc/self/mounts").read_text(errors="replace").splitlines():
+        _, point, kind, *_ = line.split(" ")
+        if path.is_relative_to(point) and len(point) >= len(found[0]):
+            found = (point, kind)
+    return found[1]

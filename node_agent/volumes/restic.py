@@ -1,0 +1,103 @@
+"""Run restic on a repository, and stop it when it makes no progress."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import shutil
+import signal
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from pyswarm.concurrency import first_result, unbroken, within
+from pyswarm.errors import Invalid, MissingProgram
+
+STALL = 120.0
+"""Seconds without progress after which restic is stopped. A slow backup may take as long as it needs."""
+_PROGRESS = 16 * 1024
+"""Bytes read or written that count as progress. An idle Go program still wakes itself through a pipe."""
+_GRACE = 5.0
+"""Seconds that an interrupted restic gets to remove its lock."""
+_VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
+"""Those that restic reads, and those of Go's that bound its memory."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Repository:
+    """Where a volume's backups are."""
+
+    to: str
+    secret: str = field(repr=False)
+    """Lines NAME=value for restic's environment."""
+    volume: str
+    series: str = ""
+    """See `pyswarm.objects.VolumeBackups.series`."""
+
+    def environment(self, cache: Path) -> Mapping[str, str]:
+        """Raises Invalid for a line that is none of restic's variables."""
+        found = {
+            "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
+            "HOME": "/root",
+            "TZ": "UTC",
+        }
+        for number, line in enumerate(map(str.strip, self.secret.removeprefix("\ufeff").splitlines()), 1):
+            if not line or line.startswith("#"):
+                continue
+            name, equals, value = line.partition("=")
+            if not equals or not _VARIABLE.match(name):
+                raise Invalid(
+                    f"line {number} of the backup's secret is not NAME=value with a variable of restic's"
+                )
+            found[name] = value
+        if not any(name.startswith("RESTIC_PASSWORD") for name in found):
+            raise Invalid("the backup's secret has no RESTIC_PASSWORD, under which the backups are encrypted")
+        return {**found, "RESTIC_REPOSITORY": self.to, "RESTIC_CACHE_DIR": str(cache)}
+
+
+async def run_restic(repository: Repository, cache: Path, directory: Path, *arguments: str) -> str:
+    """Return restic's output. Raises Invalid with its error, or when it stalls."""
+    program = shutil.which("restic")
+    if program is None:
+        raise MissingProgram("restic", "restic", "it makes the backups of volumes")
+    process = await asyncio.create_subprocess_exec(
+        *(program, "--quiet", *arguments),
+        cwd=directory,
+        env=repository.environment(cache),
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
+    try:
+        streams = await first_result(process.communicate(), _until_stalled(process.pid))
+    finally:
+        await unbroken(_stop(process))
+    if streams is None:
+        raise Invalid(f"restic made no progress for {STALL:.0f} s: check that the backup server answers")
+    if process.returncode:
+        lines = streams[1].decode(errors="replace").strip().splitlines()
+        raise Invalid("restic: " + ("; ".join(lines[-3:]) or f"exited with code {process.returncode}"))
+    return streams[0].decode(errors="replace")
+
+
+async def _until_stalled(pid: int) -> None:
+    before = 0
+    while True:
+        await asyncio.sleep(STALL)
+        with suppress(OSError):  # the kernel has no I/O accounting, or restic has just exited
+            counters = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+            moved = int(counters["rchar"]) + int(counters["wchar"])
+            if moved - before < _PROGRESS:
+                return
+            before = moved
+
+
+async def _stop(process: asyncio.subprocess.Process) -> None:
+    with suppress(ProcessLookupError):
+        if process.returncode is None:
+            process.send_signal(signal.SIGINT)
+            if not await within(_GRACE, process.wait()):
+                process.kill()
+                await within(_GRACE, process.wait())  # a child, such as ssh, may keep the pipes open

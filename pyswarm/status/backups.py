@@ -1,0 +1,42 @@
+"""Choose the backup to restore, for one volume or for a consistency group. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from pyswarm.api.node_commands import Backup
+from pyswarm.clock import rfc3339
+from pyswarm.errors import NotFound
+
+LATEST = "latest"
+
+
+def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
+    """Return the backup whose id starts with `wanted`, or the newest that is not provisional for `latest`. `backups`
+    are sorted oldest first. Raises NotFound."""
+    if wanted in ("", LATEST):
+        found = ([each for each in backups if not each["provisional"]] or backups)[-1:]
+    else:
+        found = [each for each in backups if each["id"].startswith(wanted)]
+    if len(found) != 1:
+        last = (
+            ", ".join(f"{each['id'][:8]} ({rfc3339(each['time'])[:16]})" for each in backups[-5:]) or "none"
+        )
+        raise NotFound(f"{len(found) or 'none'} of its backups are called {wanted!r}; the last ones: {last}")
+    return found[0]
+
+
+def choose_group(backups: Mapping[str, Sequence[Backup]], named: str, wanted: str) -> Mapping[str, Backup]:
+    """Return a backup of each volume, all of one moment: that of the backup `wanted` of the volume `named`. `latest` is
+    the newest moment that all have. Raises NotFound."""
+    by_time = {name: {each["time"]: each for each in own} for name, own in backups.items()}
+    complete = [each for each in backups[named] if all(each["time"] in own for own in by_time.values())]
+    if wanted == LATEST and all(own and not any(each["series"] for each in own) for own in backups.values()):
+        return {name: own[-1] for name, own in backups.items()}  # 0.2.0 backed up each volume separately
+    chosen = choose_backup(complete if wanted == LATEST and complete else backups[named], wanted)
+    if lacking := [name for name, own in by_time.items() if chosen["time"] not in own]:
+        raise NotFound(
+            f"{', '.join(lacking)} has no backup from the same moment as backup {chosen['id'][:8]} of {named}: choose "
+            f"another one, or restore only this volume with `pyswarm volume restore --only {named}`"
+        )
+    return {name: own[chosen["time"]] for name, own in by_time.items()}

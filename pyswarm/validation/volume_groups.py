@@ -1,0 +1,152 @@
+"""Consistency groups: volumes that services use together, and the rules for protecting them. Pure.
+
+A database may keep its data in one volume and its log in another. It can start only from replicas or backups of the
+same moment, so the volumes of a service, and of services that share any of them, are protected as one group.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.objects import SLOT_OF_LABEL, Volume
+from pyswarm.specs import Mount, ServiceSpec, VolumeSpec
+
+ServicesWith = Callable[[str], Iterable[ServiceSpec]]
+"""Returns the services that mount a volume."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    """A setting of a volume's `x-pyswarm` that cannot take effect."""
+
+    volume: str
+    key: str
+    text: str
+
+
+def forms_groups(service: ServiceSpec) -> bool:
+    """Return whether the service ties its volumes together. Jobs and standalone containers come and go, and global
+    services are not bound to a volume's home."""
+    return service.mode.kind == "replicated" and not service.standalone
+
+
+def group_of(
+    volume: Volume, find: Callable[[str], Volume | None], services_with: ServicesWith
+) -> Sequence[Volume]:
+    """Return the volume's consistency group, sorted by name. All members have the same home."""
+    found, pending = {volume.spec.name: volume}, [volume]
+    while pending:
+        spec = pending.pop().spec
+        source = spec.labels.get(SLOT_OF_LABEL, spec.name)
+        slot = spec.name.removeprefix(source)
+        for service in services_with(source):
+            if not forms_groups(service) or service.volumes_per_slot != bool(slot):
+                continue
+            for mount in _named_mounts(service):
+                other = find(mount.source + slot)
+                if other is None or other.spec.name in found or other.node_id != volume.node_id:
+                    continue
+                if slot or not (other.scattered or _on_every_node(other.spec)):
+                    found[other.spec.name] = other
+                    pending.append(other)
+    return [found[name] for name in sorted(found)]
+
+
+def users_by_volume(services: Iterable[ServiceSpec]) -> Mapping[str, Sequence[ServiceSpec]]:
+    """Index services by the named volumes that they mount."""
+    users: dict[str, list[ServiceSpec]] = {}
+    for service in services:
+        for name in dict.fromkeys(mount.source for mount in _named_mounts(service)):
+            users.setdefault(name, []).append(service)
+    return users
+
+
+def problems(volumes: Sequence[VolumeSpec], services: Sequence[ServiceSpec]) -> Iterator[Problem]:
+    """Yield the `copies`, `failover` and `backup` settings of a stack that its services keep from taking effect."""
+    users = users_by_volume(services)
+    homed: dict[str, Volume] = {}
+    for spec in volumes:
+        writers = [each for each in users.get(spec.name, ()) if _writes(each, spec.name)]
+        spread = next(
+            (each for each in writers if needs_several_nodes(each) and not each.volumes_per_slot), None
+        )
+        key = "copies" if spec.copies > 1 else "backup" if spec.backup is not None else ""
+        if spread is None or spec.per_node is not None:
+            if writers:
+                homed[spec.name] = Volume(id=spec.name, spec=spec)
+        elif key:
+            yield Problem(
+                volume=spec.name,
+                key=key,
+                text=f"{key} cannot take effect: service {spread.name} writes to the volume on several nodes, so each "
+                "node has its own. Mount it read-only there, or set `per_node: false` to keep one volume",
+            )
+    for volume in homed.values():
+        if volume.spec.failover is not None and (obstacle := _failover_obstacle(volume, homed, users)):
+            yield Problem(
+                volume=volume.spec.name, key="failover", text=f"failover cannot take effect: {obstacle}"
+            )
+
+
+def _failover_obstacle(
+    volume: Volume, homed: Mapping[str, Volume], users: Mapping[str, Sequence[ServiceSpec]]
+) -> str:
+    def services_with(name: str) -> Sequence[ServiceSpec]:
+        return [replace(each, volumes_per_slot=False) for each in users.get(name, ())]  # all slots are alike
+
+    return failover_obstacle(group_of(volume, homed.get, services_with), services_with)
+
+
+def failover_obstacle(group: Sequence[Volume], services_with: ServicesWith) -> str:
+    """Return why a group cannot fail over even with fresh replicas, and the fix; "" if it can."""
+    for volume in group:
+        if volume.spec.copies <= 1:
+            return (
+                f"volume {volume.spec.name} has to fail over with it, but has no copies. Give that volume the same "
+                "`copies` and `failover`, or `per_node: true` if it may start empty on another node"
+            )
+    return next(
+        (
+            f"service {service.name} would not be stopped on a lost node. Set `failover` on its volume {name} too"
+            for name, service in unfenced(group, services_with)
+        ),
+        "",
+    )
+
+
+def unfenced(group: Sequence[Volume], services_with: ServicesWith) -> Iterator[tuple[str, ServiceSpec]]:
+    """Yield the volumes and services that write to the group but mount no volume with `failover`. An isolated node
+    would keep them running."""
+    specs = {volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name): volume.spec for volume in group}
+    fenced = {name for name, spec in specs.items() if spec.failover is not None}
+    for name in specs:
+        for service in services_with(name):
+            mounted = {mount.source for mount in _named_mounts(service)}
+            if forms_groups(service) and _writes(service, name) and not mounted & fenced:
+                yield name, service
+
+
+def needs_several_nodes(service: ServiceSpec) -> bool:
+    """Return whether the service's tasks cannot all run on one node."""
+    if service.mode.kind != "replicated":
+        return service.mode.kind == "global"
+    host_port = any(port.publish_mode == "host" and port.published_port for port in service.endpoint.ports)
+    return 0 < (1 if host_port else service.task.placement.max_replicas) < service.mode.replicas
+
+
+def _named_mounts(service: ServiceSpec) -> Iterator[Mount]:
+    for mount in service.task.container.mounts:
+        if mount.type in ("volume", "cluster") and mount.source and ANONYMOUS not in mount.volume_labels:
+            yield mount
+
+
+def _writes(service: ServiceSpec, name: str) -> bool:
+    return any(mount.source == name and not mount.read_only for mount in _named_mounts(service))
+
+
+def _on_every_node(spec: VolumeSpec) -> bool:
+    if spec.per_node is not None:
+        return spec.per_node
+    return bool(spec.driver.options.get("device") or spec.driver.options.get("type"))
