@@ -1,1 +1,1 @@
-"""The page on which people see their cluster: a client of the control API, in a process of its own."""
+"""The web UI: a client of the control API that runs in its own process."""

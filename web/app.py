@@ -1,4 +1,4 @@
-"""The HTTP application: guards, sessions, routes to the modules' handlers, errors as the page shows them."""
+"""The HTTP application: request checks, sessions, routes and error responses."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ from web.request import Call, Route, answer, read_object, refusal
 log = logging.getLogger(__name__)
 
 MAX_JSON = 16 * 1024 * 1024
-"""Bytes of a body that is read whole."""
+"""The maximum size of a request body, in bytes."""
 MAX_ENTRY = 16 * 1024
-"""Bytes of what somebody sends who is not in yet."""
+"""The maximum size of a sign-in request, in bytes."""
 GRACE = 1.0
-"""Seconds that requests have to end when the server stops."""
+"""Seconds that running requests get to finish when the server stops."""
 
 ROUTES: tuple[Route, ...] = (
     *state.ROUTES,
@@ -60,13 +60,13 @@ ROUTES: tuple[Route, ...] = (
     *terminal.ROUTES,
     *timeline.ROUTES,
 )
-"""All that the page can ask for."""
+"""All API routes of the web UI."""
 
 Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 def application(auth: Authenticator, clock: Clock, hosts: csrf.Hosts = csrf.here) -> web.Application:
-    """The page, for whom `auth` lets in, under the names that `hosts` knows."""
+    """Create the application. `auth` authenticates users, and `hosts` accepts or rejects the Host header."""
 
     @web.middleware
     async def guarded(request: web.Request, handler: Next) -> web.StreamResponse:
@@ -123,14 +123,14 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
 
 
 def _add_sessions(app: web.Application, auth: Authenticator, clock: Clock) -> None:
-    """How people come in, learn who they are, and leave."""
+    """Add the routes to sign in, read and renew the session, and sign out."""
 
     async def enter(request: web.Request) -> web.StreamResponse:
         if not 0 < (request.content_length or 0) <= MAX_ENTRY:
-            raise PermissionDenied(f"send a name and a password, in {MAX_ENTRY} bytes at most")
+            raise PermissionDenied(f"a sign-in request must have between 1 and {MAX_ENTRY} bytes")
         given = read_object(await request.read())
         if not all(isinstance(value, str) for value in given.values()):
-            raise PermissionDenied("name and password are texts")
+            raise PermissionDenied("the name and password must be strings")
         session = await auth.enter(cast("Mapping[str, str]", given), request.remote or "")
         response = answer({})
         response.set_cookie(
@@ -179,12 +179,12 @@ async def _static(request: web.Request) -> web.StreamResponse:
 
 
 async def _page(request: web.Request) -> web.StreamResponse:
-    """The same page for every address: it holds nothing, and shows what the address names when it has asked."""
+    """Serve the same static page for every path. Its JavaScript picks the view and fetches the data."""
     return assets.served(request, "index.html")
 
 
 async def _nothing(request: web.Request) -> web.StreamResponse:
-    return refusal(404, f"the page has no {request.path}")
+    return refusal(404, f"no such API path: {request.path}")
 
 
 async def _introduce(request: web.Request, response: web.StreamResponse) -> None:
@@ -196,13 +196,13 @@ async def _introduce(request: web.Request, response: web.StreamResponse) -> None
 
 
 def _heard(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-    """Of a message that was being packed when its browser went away, nobody is left to hear."""
+    """Log unhandled errors, except those from sending to a browser that has disconnected."""
     if not isinstance(context.get("exception"), ConnectionError):
         loop.default_exception_handler(context)
 
 
 async def serving(app: web.Application) -> web.AppRunner:
-    """The application, ready for connections, in a process that does nothing else."""
+    """Set up the application's runner. This replaces the event loop's exception handler."""
     asyncio.get_running_loop().set_exception_handler(_heard)
     runner = web.AppRunner(app, access_log=None, handler_cancellation=True, shutdown_timeout=GRACE)
     await runner.setup()

@@ -1,4 +1,4 @@
-"""The files that the page is made of: they come with the package, and hold nothing of the cluster."""
+"""Serve the web UI's static files. They ship with the package and contain no cluster data."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def _asset(place: Path, changed: int) -> Asset:
 
 
 def served(request: web.Request, name: str) -> web.Response:
-    """A file of the page."""
+    """Serve a file from the `static` directory."""
     place = PLACE / name
     if place.parent != PLACE or place.suffix not in TYPES or not place.is_file():
         raise web.HTTPNotFound
@@ -45,7 +45,7 @@ def served(request: web.Request, name: str) -> web.Response:
 
 
 def sent(request: web.Request, place: Path) -> web.Response:
-    """A file. Browsers keep it, and ask each time whether it is still the same."""
+    """Serve a file. Browsers cache it, and revalidate it on every request."""
     asset = _asset(place, place.stat().st_mtime_ns)
     headers = {"ETag": asset.tag, "Cache-Control": "no-cache", "Vary": "Accept-Encoding"}
     if request.headers.get("If-None-Match") == asset.tag:

@@ -1,4 +1,4 @@
-"""Who may come in: the one place through which every request and every stream of the page passes."""
+"""Authentication. Every request and stream of the web UI goes through an `Authenticator`."""
 
 from __future__ import annotations
 
@@ -18,69 +18,68 @@ class SignedInUser:
     name: str
     role: PersonRole
     stacks: tuple[str, ...] = ()
-    """Those that the role is for; () is all."""
+    """The stacks that the role applies to; empty means all."""
 
     def may(self, needs: PersonRole) -> bool:
-        """Whether the role is enough. The control API decides which stack it is for."""
+        """Return whether the user's role is sufficient. The control API checks the stack."""
         return ROLES.index(self.role) >= ROLES.index(needs)
 
 
 def highest(grants: Sequence[Grant]) -> tuple[PersonRole, tuple[str, ...]]:
-    """The highest role that somebody has, and the stacks that it is for; () is all."""
+    """Return the highest role among the grants and the stacks that it applies to; empty means all."""
     role = ROLES[max((ROLES.index(grant.role) for grant in grants), default=0)]
     stacks = {grant.stack for grant in grants if grant.role == role}
     return role, () if "" in stacks else tuple(sorted(stacks))
 
 
 class Authenticator(Protocol):
-    """Lets people in, and speaks with the managers for them."""
+    """Signs users in, and provides control API clients that act for them."""
 
     @property
     def kind(self) -> Literal["token", "password"]:
-        """What the page asks for."""
+        """The kind of credential that the sign-in asks for."""
         ...
 
     async def enter(self, given: Mapping[str, str], source: str) -> str:
-        """The session (the cookie's value) for a token, or a name and a password, from the address `source`. Raises
-        PermissionDenied."""
+        """Exchange a token, or a name and password, for a session (the cookie's value). `source` is the client's
+        address. Raises PermissionDenied."""
         ...
 
     async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
-        """Whose session that is; None for none that holds. It may be remembered for some seconds, unless `anew`."""
+        """Return the session's user, or None if it is invalid. Unless `anew`, the result may be a few seconds old."""
         ...
 
     def client(self, person: SignedInUser) -> Client:
-        """The control API, as this person: what they may not, the manager refuses."""
+        """Return a client that acts as this user, so that the manager enforces their permissions."""
         ...
 
     async def leave(self, session: str) -> None:
-        """The session holds no more."""
+        """End the session."""
         ...
 
     async def anew(self, person: SignedInUser) -> SignedInUser | None:
-        """The same one with what they may do now; None if they are in no more."""
+        """Return the user with their current permissions, or None if they are no longer signed in."""
         ...
 
     def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
-        """Those who see the same have the same first value. The second shows it, and nothing else, to all of them."""
+        """Return a key that is equal for users who may see the same objects, and a client that sees exactly those."""
         ...
 
 
 class TokenAuth:
-    """For whoever runs `pyswarm ui`: the token that it prints lets one browser in, which may then do what the command
-    line may."""
+    """Authentication for `pyswarm ui`. The printed token signs in one browser, with the command line's permissions."""
 
     kind: Literal["token", "password"] = "token"
 
     def __init__(self, client: Client, name: str, grants: Sequence[Grant] | None = None) -> None:
-        """`grants` are those of a user's context; None is an administrator's."""
+        """`grants` are those of the context's user; None means an administrator."""
         self._client = client
         self.owner = SignedInUser(name, *(highest(grants) if grants is not None else ("admin", ())))
         self._tokens: set[str] = set()
         self._sessions: set[str] = set()
 
     def token(self) -> str:
-        """A new one; those before it are worth nothing any more."""
+        """Create a token and invalidate the previous one."""
         self._tokens = {secrets.token_urlsafe(24)}
         return next(iter(self._tokens))
 
@@ -90,7 +89,7 @@ class TokenAuth:
         token = given.get("token", "")
         if token not in self._tokens:
             raise PermissionDenied(
-                "this address has been used, or is not of this process: press Enter where `pyswarm ui` runs for a "
+                "this link was already used, or belongs to another `pyswarm ui`: press Enter in `pyswarm ui` for a "
                 "new one"
             )
         self._tokens.discard(token)

@@ -1,4 +1,4 @@
-"""What keeps other pages away from this one, and this one from loading anything of others."""
+"""Protect against CSRF and DNS rebinding, and stop the web UI from loading content from other origins."""
 
 from __future__ import annotations
 
@@ -25,23 +25,22 @@ HEADERS: Mapping[str, str] = {
 }
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
 _OWN = ("same-origin", "none")
-"""What browsers say of requests (Sec-Fetch-Site) that this page made, or a person by hand."""
+"""The values of Sec-Fetch-Site for requests from the web UI itself, or typed in by the user."""
 
 Hosts = Callable[[str], bool]
-"""Whether the page is served under this name."""
+"""Returns whether the web UI is served under a host name."""
 
 
 def here(name: str) -> bool:
-    """For a page on loopback. The port may be another one: `ssh -L` has its own."""
+    """Accept loopback names. The port is not checked, because `ssh -L` may use a different one."""
     return name in LOOPBACK
 
 
 def check(request: web.Request, hosts: Hosts) -> None:
-    """Refuse what no page of ours would send. Raises PermissionDenied.
+    """Raise PermissionDenied for a request that the web UI itself would not send.
 
-    A name that somebody else's name server leads here (DNS rebinding) is told by the header Host; another page, also
-    one on another port of this machine, by Origin, which browsers send with every request that changes something and
-    with every WebSocket.
+    The Host header reveals DNS rebinding. The Origin header reveals other sites, including those on another port of
+    this machine: browsers send it with every modifying request and every WebSocket.
     """
     host = request.headers.get("Host", "")
     try:
@@ -49,14 +48,14 @@ def check(request: web.Request, hosts: Hosts) -> None:
     except ValueError:
         name = ""
     if not hosts(name):
-        raise PermissionDenied(f"the page is not served as {host!r}")
+        raise PermissionDenied(f"the web UI is not served under the name {host!r}")
     if not request.path.startswith("/api/"):
         return
     site = request.headers.get("Sec-Fetch-Site", "same-origin")
     origin = request.headers.get("Origin")
     changes = request.method not in ("GET", "HEAD") or "Upgrade" in request.headers
     if site not in _OWN or (origin is None and changes) or (origin is not None and not _same(origin, host)):
-        raise PermissionDenied("another page asked for this")
+        raise PermissionDenied("the request came from another site")
 
 
 def _same(origin: str, host: str) -> bool:

@@ -1,7 +1,7 @@
-"""Compose files on the page: what is wrong where, what a deploy would change, the deploy, and how far it is.
+"""Check, preview and deploy Compose files from the browser, and report the deploy's progress.
 
-The files are those that the browser sends. Nothing is read of this machine, neither files nor variables: who deploys
-through the managers' page sits somewhere else.
+Only the uploaded files are used. No file or environment variable of this machine is read, because the user of a
+manager's web UI works on a different machine.
 """
 
 from __future__ import annotations
@@ -30,34 +30,34 @@ if TYPE_CHECKING:
     from compose.project import Project
 
 HERE = "/.files-of-the-page"
-"""The folder that the browser's files are in, as far as a Compose file can tell."""
+"""The virtual directory that holds the uploaded files."""
 MOST_FILES = 200
 MOST_BYTES = 4 * 1024 * 1024
-"""Of all files together."""
+"""The maximum total size of the files."""
 
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """What the browser sent: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve"}`."""
+    """An upload: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve"}`."""
 
     stack: str
     main: str
     files: Mapping[str, bytes]
     prune: bool = False
     resolve: bool = True
-    """Whether the images' digests are asked for."""
+    """Whether to resolve image tags to digests."""
 
 
 def read(body: Mapping[str, Any]) -> Submission:
     """Raises Invalid."""
     files = body.get("files")
     if not isinstance(files, dict) or not files:
-        raise Invalid("there is no file")
+        raise Invalid("no file was uploaded")
     if len(cast("dict[str, Any]", files)) > MOST_FILES:
-        raise Invalid(f"more than {MOST_FILES} files: the command `pyswarm stack deploy` takes them all")
+        raise Invalid(f"more than {MOST_FILES} files: use `pyswarm stack deploy` instead")
     found = {_name(name): _content(name, value) for name, value in cast("dict[str, Any]", files).items()}
     if sum(map(len, found.values())) > MOST_BYTES:
-        raise Invalid(f"the files have more than {MOST_BYTES >> 20} MiB together")
+        raise Invalid(f"the files are larger than {MOST_BYTES >> 20} MiB in total")
     main = body.get("main") or next(iter(found))
     if main not in found:
         raise Invalid(f"{main} is not among the files")
@@ -68,7 +68,7 @@ def read(body: Mapping[str, Any]) -> Submission:
 
 def _name(name: str) -> str:
     if not name or name.startswith("/") or "\0" in name or ".." in name.split("/"):
-        raise Invalid(f"{name!r} cannot be a file beside a Compose file")
+        raise Invalid(f"{name!r} is not a valid file name for an upload")
     return name
 
 
@@ -86,12 +86,12 @@ def _content(name: str, value: Any) -> bytes:
 
 @dataclass(slots=True)
 class Loaded:
-    """What the passes made of the files, and all that they have to say."""
+    """The result of loading the files, with all errors and warnings."""
 
     problems: Sequence[Problem] = ()
     warnings: Sequence[Problem] = ()
     missing: Sequence[str] = ()
-    """Files that are named and were not given."""
+    """Files that are referenced but were not uploaded."""
     project: Project | None = None
     specs: StackSpecs | None = None
 
@@ -106,14 +106,14 @@ class Loaded:
 
 
 def load(given: Submission) -> Loaded:
-    """The same passes as `pyswarm stack deploy` runs, on these files alone."""
+    """Load the uploaded files the same way as `pyswarm stack deploy`."""
     from compose import start
     from compose.deployment import specs_of
     from compose.errors import ComposeErrors
     from compose.load import load_project
 
     class Sent(start.MemoryDisk):
-        """Remembers what was asked for in vain."""
+        """Records the requested files that are missing."""
 
         def read(self, path: str, most: int) -> bytes:
             if not self.has(path):
@@ -140,7 +140,7 @@ def load(given: Submission) -> Loaded:
 
 
 def _beside(project: Project) -> list[Problem]:
-    """Folders that are named as beside the Compose file: a command reads them there, nodes do not have them."""
+    """Report relative bind mounts. They refer to directories next to the Compose file, which no node has."""
     from compose.errors import Problem
     from compose.tree import mapping, sequence
 
@@ -150,8 +150,8 @@ def _beside(project: Project) -> list[Problem]:
             source = mount.get("source")
             if source is not None and source.text().startswith(HERE):
                 message = (
-                    f"{_short(source.text()) or '.'} would be a folder beside this file, which the nodes do not have: "
-                    "name an absolute path of theirs, a volume, or a config"
+                    f"{_short(source.text()) or '.'} is a relative bind mount, which does not work from the web UI: "
+                    "use an absolute path on the nodes, a volume or a config"
                 )
                 found.append(Problem(message, *project.place("services", name, "volumes", index)))
     return found
@@ -162,7 +162,7 @@ def _unbuilt(project: Project, specs: StackSpecs) -> list[Problem]:
 
     return [
         Problem(
-            f"the page builds no images: {each.image} has to be there already (`pyswarm stack deploy` builds it)",
+            f"the web UI does not build images: {each.image} must exist already, or use `pyswarm stack deploy`",
             *project.place("services", each.service, "build"),
         )
         for each in specs.builds
@@ -173,7 +173,7 @@ _PREFIX = re.compile(re.escape(HERE).replace("/", "/?", 1) + "(?:/|$)")
 
 
 def _short(text: str) -> str:
-    """Without the folder that only this module knows of."""
+    """Remove the virtual directory from paths in a message."""
     return _PREFIX.sub("", text)
 
 
@@ -193,13 +193,13 @@ def _told(problem: Problem) -> dict[str, Any]:
 
 
 async def check(call: Call) -> web.StreamResponse:
-    """What is wrong, each at its line; asked for while somebody types."""
+    """Return the errors with their lines. The browser calls this while the user types."""
     found = await asyncio.to_thread(load, read(await call.body()))
     return answer(found.told)
 
 
 async def _good(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
-    """The stack's specs. Raises Invalid with all that is wrong."""
+    """Return the stack's specs. Raises Invalid with all errors."""
     given = read(await call.body())
     check_name(given.stack)
     found = await asyncio.to_thread(load, given)
@@ -209,7 +209,7 @@ async def _good(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
 
 
 async def plan(call: Call) -> web.StreamResponse:
-    """What a deploy would change, in its waves; nothing changes."""
+    """Return what a deploy would change, in order, without changing anything."""
     given, found, specs = await _good(call)
     from compose.deployment import planned
     from compose.plan import render_json
@@ -228,7 +228,7 @@ async def plan(call: Call) -> web.StreamResponse:
 
 
 async def deploy(call: Call) -> web.StreamResponse:
-    """All of it or nothing. `services` of the answer are what to wait for: see `progress`."""
+    """Deploy atomically. Pass the response's `services` to `progress` to follow the rollout."""
     given, _, specs = await _good(call)
     from compose import deployment
 
@@ -245,11 +245,11 @@ async def deploy(call: Call) -> web.StreamResponse:
     )
 
 
-# ------------------------------------------------------------------------------------------- how far it is
+# ------------------------------------------------------------------------------------------- progress
 
 
 class _Latest:
-    """The last word of how far the services are."""
+    """Keeps the latest progress of the services."""
 
     def __init__(self) -> None:
         self.message: dict[str, Any] = {}
@@ -281,10 +281,10 @@ def _shown(progress: Progress) -> dict[str, Any]:
 
 
 async def progress(call: Call) -> web.StreamResponse:
-    """How far the services are (`service`, ids), until they have converged; `failed` says why one does not."""
+    """Stream the progress of the `service` ids until they converge. On failure, `failed` has the reason."""
     wanted = Wait(services=call.texts("service"))
     if not wanted.services:
-        raise Invalid("name a service to wait for")
+        raise Invalid("specify a service to wait for")
     latest = _Latest()
     async with call.socket() as socket:
         async with run_concurrently(converged(call.client, wanted, call.clock, latest)) as (work,):

@@ -53,12 +53,12 @@ _PARTS = {"task": "task template", "mode": "mode", "endpoint": "ports"}
 
 @dataclass(slots=True)
 class EventFormatter:
-    """Tells of events in their order."""
+    """Describes events. Pass them in order."""
 
     _known: dict[str, Object] = field(default_factory=dict[str, Object])
 
     def tell(self, event: EventMessage) -> dict[str, Any] | None:
-        """The event for the page; None where there is nothing worth a line."""
+        """Return the event's line for the timeline; None if it is not worth showing."""
         if event.action in ("exists", "synced"):
             return None
         if event.kind == "user":
@@ -93,7 +93,7 @@ def _line(event: EventMessage, id: str, said: Said, about: list[str]) -> dict[st
 
 
 def _about(obj: Object) -> list[str]:
-    """Whatever else the event belongs to: names of services, nodes and stacks."""
+    """Return the service, node and stack that the event also belongs to, for filtering."""
     match obj:
         case Task():
             return [obj.service_id, obj.node_id, obj.service_labels.get(STACK_LABEL, "")]
@@ -201,7 +201,7 @@ def _differences(service: Service, before: Service) -> Iterator[str]:
 
 
 def _image(service: Service) -> str:
-    """The image with as much of its digest as people compare."""
+    """Return the image name with a shortened digest."""
     name, pinned, digest = service.spec.task.container.image.partition("@sha256:")
     return f"{name} ({digest[:8]})" if pinned else name
 

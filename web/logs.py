@@ -1,7 +1,7 @@
-"""Logs for the page: a piece of the past, what comes from now on, and all of it as a file.
+"""Serve logs: pages of history, a live stream, and a download.
 
-Lines travel in rows of numbers and text, with a table of the tasks that they are from. The browser says when it has
-taken in what it got: one that is slow, hidden or paused holds the stream back, down to the nodes that read the files.
+Lines are sent as compact rows that refer to a table of tasks. The browser acknowledges each batch, so a slow,
+hidden or paused browser applies backpressure all the way to the nodes that read the log files.
 """
 
 from __future__ import annotations
@@ -27,29 +27,29 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 PAGE = 1_000
-"""Lines that a piece of the past holds, about."""
+"""The approximate number of lines in a page of history."""
 MOST_READ = 50_000
-"""Lines that are read for one piece of the past, when few of them match."""
+"""The maximum number of lines to read for one page when few match the search."""
 LONGEST = 8 * 1024
-"""Characters of a line that the page shows; the file has them all."""
+"""The maximum number of characters shown per line. The download has whole lines."""
 LONGEST_IN_TAIL = 300
 TOGETHER = 0.05
-"""Seconds for which lines are gathered before they are sent."""
+"""Seconds for which lines are batched before they are sent."""
 MOST_TOGETHER = 2_000
 AHEAD = 4
-"""Batches that may be on their way before the browser has taken one in."""
+"""The maximum number of unacknowledged batches."""
 
 Row = tuple[int, int, int, str]
-"""The task's place in the table, microseconds since 1970, 1 for standard error, and the text."""
+"""The task's index in the table, microseconds since 1970, 1 for standard error, and the text."""
 
 
 @dataclass(slots=True)
 class Rows:
-    """Messages as rows. Each task is told once, before its first line."""
+    """Converts log messages to rows. Each task is sent once, before its first line."""
 
     known: dict[str, int] = field(default_factory=dict[str, int])
     new: list[tuple[str, str, int, str]] = field(default_factory=list[tuple[str, str, int, str]])
-    """(task id, service's name, slot, node id), in the order of their places."""
+    """The tasks not yet sent, in index order: (task id, service name, slot, node id)."""
 
     def of(self, message: LogMessage) -> Row:
         place = self.known.get(message.task_id)
@@ -58,20 +58,20 @@ class Rows:
             self.new.append((message.task_id, message.service_name, message.slot, message.node_id))
         text = message.data.removesuffix(b"\n").removesuffix(b"\r").decode(errors="replace")
         if len(text) > LONGEST:
-            text = f"{text[:LONGEST]} … ({len(text) - LONGEST} more characters: the download has them)"
+            text = f"{text[:LONGEST]} … ({len(text) - LONGEST} more characters in the download)"
         return place, message.nanos // 1000, int(message.stream == "stderr"), text
 
     def told(self, rows: Sequence[Row]) -> dict[str, object]:
-        """What the browser gets: the rows one after another in one list, which is read faster."""
+        """Return the message for the browser. The rows are flattened into one list, which parses faster."""
         new, self.new = self.new, []
         return {"tasks": new, "rows": [part for row in rows for part in row]}
 
 
 async def _wanted(call: Call) -> LogsRequest:
-    """Whose logs: `of` names services, tasks and stacks; without it, those of all."""
+    """Build the request for the services, tasks and stacks named by `of`; for all if there is none."""
     services, tasks = await chosen(call.client, call.texts("of"))
     if call.texts("of") and not services and not tasks:
-        raise Invalid("nothing of that has logs")
+        raise Invalid("no service, task or stack with that name has logs")
     return LogsRequest(services=tuple(each.id for each in services), tasks=tuple(each.id for each in tasks))
 
 
@@ -86,12 +86,12 @@ def _number(call: Call, name: str) -> float:
     return found
 
 
-# ------------------------------------------------------------------------------------------- the past
+# ------------------------------------------------------------------------------------------- history
 
 
 async def past(call: Call) -> web.StreamResponse:
-    """The last lines before `before`, or of all; with `find` those that hold that text. `before` of the answer is for
-    what comes before them: null at the logs' beginning."""
+    """Return the last lines before the time `before`, filtered by `find`. The response's `before` is the cursor for
+    the previous page, or null at the start of the logs."""
     wanted, before = await _wanted(call), _number(call, "before")
     find = call.text("find").casefold()
     rows, warnings = Rows(), list[str]()
@@ -126,15 +126,15 @@ async def _lines_per_task(client: Client, wanted: LogsRequest) -> int:
 @dataclass(slots=True)
 class _Piece:
     lines: list[LogMessage]
-    """All that there are of all tasks after `before`, in order of time."""
+    """All lines of all tasks after `before`, in time order."""
     before: float | None
     read: int
     warnings: list[str]
 
 
 async def _piece(client: Client, wanted: LogsRequest, before: float, tail: int) -> _Piece:
-    """The last lines of each task up to a moment. Of a busy task they reach less far back than of a quiet one: what is
-    older than the busiest one's first is left for the next piece, so that none lacks in between."""
+    """Read the last lines of each task up to a time. A busy task's lines reach less far back than a quiet one's, so
+    anything older than the busiest task's first line is left for the next page. That avoids gaps."""
     request = replace(wanted, until=before, tail=tail, tail_until=bool(before))
     found: list[LogMessage] = []
     warnings: list[str] = []
@@ -156,19 +156,19 @@ async def _piece(client: Client, wanted: LogsRequest, before: float, tail: int) 
 
 
 def _moment_of(nanos: int) -> float:
-    """The first moment that a request can name which is not before that: its seconds are floats."""
+    """Return the earliest float of seconds that is not before `nanos`: requests give times as floats."""
     moment = nanos / 1e9
     while round(moment * 1e9) < nanos:
         moment = math.nextafter(moment, math.inf)
     return moment
 
 
-# ------------------------------------------------------------------------------------------- what comes
+# ------------------------------------------------------------------------------------------- live stream
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """Lines as they come, after the last `tail` of each task that are not older than `since`. The browser sends any
-    word for each batch that it has taken in."""
+    """Stream new lines, starting with each task's last `tail` lines since `since`. The browser acknowledges each
+    batch with any message."""
     wanted = replace(await _wanted(call), follow=True, since=_number(call, "since"))
     wanted = replace(wanted, tail=int(_number(call, "tail")) if call.text("tail") else -1)
     async with call.socket() as socket:
@@ -192,16 +192,16 @@ async def _taken_in(socket: Socket, room: asyncio.Semaphore) -> None:
 
 
 async def _read(client: Client, wanted: LogsRequest, rows: Rows) -> AsyncGenerator[Row | str]:
-    """Rows, and warnings between them."""
+    """Yield rows and warnings."""
     async for message in client.logs(wanted):
         yield message.warning or rows.of(message)
 
 
-# ------------------------------------------------------------------------------------------- as a file
+# ------------------------------------------------------------------------------------------- download
 
 
 async def file(call: Call) -> web.StreamResponse:
-    """All of it up to `until`, as `pyswarm logs --timestamps` writes it; with `find` the lines that hold that."""
+    """Download the logs up to `until`, filtered by `find`, in the format of `pyswarm logs --timestamps`."""
     client, wanted = call.client, await _wanted(call)
     wanted = replace(wanted, until=_number(call, "until"))
     find = call.text("find").casefold()

@@ -1,7 +1,7 @@
-"""The process that serves the page on a manager: `python -m web.main STATE_DIR CONTROL page=FD`.
+"""The process that serves the web UI on a manager: `python -m web.main STATE_DIR CONTROL page=FD`.
 
-The manager starts it with the listening socket (`manager.ui_socket`) when somebody comes. It asks the manager over
-its control API, and ends when nobody has been connected for a while.
+The manager starts it on the first connection and passes it the listening socket (`manager.ui_socket`). It uses the
+manager's control API, and exits after a period without connections.
 """
 
 from __future__ import annotations
@@ -30,22 +30,21 @@ from web.password_auth import PasswordAuth
 log = logging.getLogger(__name__)
 
 IDLE = 300.0
-"""Seconds without a client after which the process ends."""
+"""Seconds without a client after which the process exits."""
 LOOK = 30.0
-"""Seconds between two looks at the certificate, which is renewed."""
+"""Seconds between checks for a renewed certificate and for idle connections."""
 BACKLOG = 128
 HSTS = f"max-age={30 * 24 * 3600}"
 
 
 def anywhere(name: str) -> bool:
-    """Under which names people reach a manager is theirs to say. Who leads them here by another one has no certificate
-    for it, and no cookie."""
+    """Accept any host name. An attacker's name that resolves to this manager has no valid certificate and no cookie."""
     del name
     return True
 
 
 class Certificate:
-    """What the page is served with: the one that `swarm update --ui-cert` has brought, or else the node's own."""
+    """The TLS certificate: the one from `swarm update --ui-cert`, or else the node's own."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
@@ -63,7 +62,7 @@ class Certificate:
             response.headers["Strict-Transport-Security"] = HSTS
 
     def renew(self) -> None:
-        """Take what is there now: connections from here on have it."""
+        """Reload the certificate if it has changed. New connections use it."""
         cert = self._config.page_certificate
         key = cert
         self.custom = cert.exists()
@@ -76,7 +75,7 @@ class Certificate:
 
 
 class Silent:
-    """Connections on which nobody has asked for anything: they are ended at the second look."""
+    """Closes connections that have sent no request by the second check."""
 
     def __init__(self, app: web.Application) -> None:
         self._heard: WeakSet[asyncio.BaseTransport] = WeakSet()
@@ -105,14 +104,14 @@ async def _until_idle(runner: web.AppRunner, certificate: Certificate, silent: S
         try:
             certificate.renew()
         except (OSError, ssl.SSLError) as error:
-            log.error("the page keeps its former certificate: %s", error)
+            log.error("cannot load the web UI's new certificate, keeping the previous one: %s", error)
         silent.end(server)
         busy = bool(server.connections) or server.requests_count != before
         quiet, before = 0.0 if busy else quiet + LOOK, server.requests_count
 
 
 async def serve(config: NodeConfig, control: str, listening: socket.socket) -> None:
-    """Serve until nobody comes any more, or SIGTERM."""
+    """Serve until the server is idle or receives SIGTERM."""
     clock, certificate = SystemClock(), Certificate(config)
     async with Client(control) as client:
         app = application(PasswordAuth(client, clock), clock, anywhere)
@@ -132,7 +131,7 @@ def main(arguments: Sequence[str]) -> int:
     raise_file_limit()
     kind, _, descriptor = page.partition("=")
     if kind != "page":
-        raise Fatal(f"{page!r} is no listening socket of the page")
+        raise Fatal(f"{page!r} is not a listening socket: expected page=FD")
     listening = socket.socket(fileno=int(descriptor))
     listening.setblocking(False)
     return telemetry.exit_code(lambda: asyncio.run(serve(nodeconfig.load(Path(state)), control, listening)))

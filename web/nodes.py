@@ -1,4 +1,4 @@
-"""What people do to nodes, and how further machines join."""
+"""Change and remove nodes, and show the commands to join the cluster."""
 
 from __future__ import annotations
 
@@ -17,34 +17,34 @@ from web.request import Call, Route, answer
 
 
 async def _change(call: Call, **changes: Any) -> web.Response:
-    """(`Any`: each field of the spec has a type of its own.)"""
+    """Update the node's spec. The values are `Any` because each field has its own type."""
     found = await call.named(Node)
     return answer({"id": (await call.client.update(found, replace(found.spec, **changes))).id})
 
 
 async def set_availability(call: Call) -> web.StreamResponse:
-    """active, pause, drain."""
+    """Set the availability to active, pause or drain."""
     wanted = (await call.body()).get("availability")
     if wanted not in ("active", "pause", "drain"):
-        raise Invalid("availability: active, pause or drain")
+        raise Invalid("availability must be active, pause or drain")
     return await _change(call, availability=wanted)
 
 
 async def set_role(call: Call) -> web.StreamResponse:
     wanted = (await call.body()).get("role")
     if wanted not in ("worker", "manager"):
-        raise Invalid("role: worker or manager")
+        raise Invalid("role must be worker or manager")
     return await _change(call, role=wanted)
 
 
 async def set_labels(call: Call) -> web.StreamResponse:
-    """All labels that the node is to have."""
+    """Replace all labels of the node."""
     wanted = (await call.body()).get("labels")
     if not isinstance(wanted, dict):
-        raise Invalid("labels: an object of texts")
+        raise Invalid("labels must be an object of strings")
     labels = cast("dict[str, object]", wanted)
     if not all(key.strip() and isinstance(value, str) for key, value in labels.items()):
-        raise Invalid("labels: each has a name, and a text as its value")
+        raise Invalid("each label needs a name and a string value")
     return await _change(call, labels=labels)
 
 
@@ -61,17 +61,17 @@ async def remove(call: Call) -> web.StreamResponse:
 
 
 async def join_commands(call: Call) -> web.StreamResponse:
-    """What is to be typed on a further machine; the tokens are as good as a key, so that admins alone see them."""
+    """Return the join commands. Only administrators may see them, because the tokens grant access."""
     return _joining(await call.client.join_tokens())
 
 
 async def rotate_tokens(call: Call) -> web.StreamResponse:
-    """New tokens: the ones before let nobody in any more."""
+    """Create new join tokens, which invalidates the previous ones."""
     return _joining(await call.client.join_tokens(RotateRequest(worker_token=True, manager_token=True)))
 
 
 async def disk(call: Call) -> web.StreamResponse:
-    """What images, containers, volumes and the build cache take on the node, and what of it nothing needs: bytes."""
+    """Return the total and reclaimable bytes of the node's images, containers, volumes and build cache."""
     found = await ask(call.client, DiskUse(), node=(await call.named(Node)).id)
     kinds = ("images", "containers", "volumes", "build_cache")
     return answer(

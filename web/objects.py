@@ -1,4 +1,4 @@
-"""One object, with all that there is to say of it."""
+"""Return one object with all its fields."""
 
 from __future__ import annotations
 

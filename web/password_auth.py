@@ -1,7 +1,7 @@
-"""The sign-in of the page that managers serve: people sign in with the name and password that the cluster knows.
+"""Password authentication, for the web UI that managers serve.
 
-The managers keep the sessions, and judge every request by them: so a session outlives this process, holds on every
-manager, and ends for all of them at once.
+The managers store the sessions and authorize every request. A session therefore outlives this process, is valid on
+every manager, and ends on all of them at once.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from pyswarm.transport.rpc import Peer
 from web.auth import SignedInUser, highest
 
 FRESH = 5.0
-"""Seconds for which is remembered who somebody is. What they may do is the managers' to say in any case."""
+"""Seconds for which a session's user is cached. The managers still authorize every request."""
 REMEMBERED = 1_000
-"""Sessions."""
+"""The maximum number of cached sessions."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class PasswordAuth:
     kind: Literal["token", "password"] = "password"
 
     def __init__(self, client: Client, clock: Clock) -> None:
-        """`client` is the manager's own socket, which believes this process for whom it asks."""
+        """`client` uses the manager's local socket, which trusts this process to name the user it acts for."""
         self._client = client
         self._clock = clock
         self._known: dict[str, tuple[float, SignedIn]] = {}
@@ -71,7 +71,7 @@ class PasswordAuth:
         return await self.person(person.session, anew=True) if isinstance(person, SignedIn) else None
 
     def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
-        """Who has a role for the whole cluster sees all of it, as this process does."""
+        """Users with a cluster-wide role see everything, so they share this process's own client."""
         if isinstance(person, SignedIn) and any(not grant.stack for grant in person.grants):
             return "everything", self._client
         return person, self.client(person)

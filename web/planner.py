@@ -1,6 +1,6 @@
-"""A deploy's plan, made by a process that ends with it: networkx would stay in the page's server as 11 MiB.
+"""Compute a deploy's plan in a short-lived process, because networkx would add 11 MiB to the server permanently.
 
-Both ends of the pipes are this module, so nobody else writes what is unpickled.
+This module is at both ends of the pipes, so it unpickles only its own data.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _TURN = asyncio.Lock()
 
 
 async def plan(desired: StackSpecs, current: StackState, prune: bool, versions: Versions) -> StackPlan:
-    """See `plan_stack`. One at a time."""
+    """Run `plan_stack` in a subprocess, one at a time."""
     given = pickle.dumps((replace(desired, warnings=(), builds=()), current, prune, versions))
     command, pipe = (sys.executable, "-P", "-m", __name__), asyncio.subprocess.PIPE
     async with (
@@ -28,7 +28,7 @@ async def plan(desired: StackSpecs, current: StackState, prune: bool, versions: 
     ):
         answer, _ = await process.communicate(given)
     if process.returncode:
-        raise Unavailable(f"the process that makes the plan ended with code {process.returncode}")
+        raise Unavailable(f"the process that computes the preview exited with code {process.returncode}")
     made = pickle.loads(answer)
     if isinstance(made, str):
         raise Invalid(made)

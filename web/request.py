@@ -1,4 +1,4 @@
-"""One request of the page: who asks, what it asks, and the ways to answer it."""
+"""A request to the web UI's API: its user, its parameters, and helpers to respond."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ log = logging.getLogger(__name__)
 ObjectT = TypeVar("ObjectT", bound=Object)
 
 BODY_TIMEOUT = 30.0
-"""Seconds that a browser has to send a body of JSON."""
+"""Seconds that a browser has to send a JSON body."""
 HEARTBEAT = 20.0
-"""Seconds between the pings of a WebSocket: a browser that is gone without a word is noticed."""
+"""Seconds between WebSocket pings, which detect a browser that disappeared without closing."""
 LARGEST_MESSAGE = 4 * 1024 * 1024
-"""Bytes of a message from a browser."""
+"""The maximum size of a WebSocket message from a browser, in bytes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request of somebody who may make it. What it gets wrong is raised as Invalid."""
+    """An authenticated and authorized request. Its accessors raise Invalid for bad input."""
 
     request: web.Request
     person: SignedInUser
@@ -42,27 +42,27 @@ class Call:
 
     @property
     def client(self) -> Client:
-        """The control API, as the person who asks."""
+        """A control API client that acts as the requesting user."""
         return self.auth.client(self.person)
 
     def part(self, name: str) -> str:
-        """A part of the path: `id` of `/api/services/{id}`."""
+        """Return a path parameter, such as `id` in `/api/services/{id}`."""
         return self.request.match_info[name]
 
     async def named(self, cls: type[ObjectT]) -> ObjectT:
-        """The object whose `id` is in the path."""
+        """Fetch the object whose `id` is in the path."""
         return await self.client.get(cls, self.part("id"))
 
     def text(self, name: str) -> str:
-        """A parameter of the query."""
+        """Return a query parameter; "" if it is absent."""
         return self.request.query.get(name, "")
 
     def texts(self, name: str) -> list[str]:
-        """A parameter that may be given several times."""
+        """Return all values of a repeated query parameter."""
         return self.request.query.getall(name, [])
 
     async def body(self) -> dict[str, Any]:
-        """The JSON object that came along; {} where there is none."""
+        """Return the JSON object in the body; {} if the body is empty."""
         try:
             async with asyncio.timeout(BODY_TIMEOUT):
                 data = await self.request.read()
@@ -78,19 +78,19 @@ class Call:
 
 
 def read_object(data: bytes | str) -> dict[str, Any]:
-    """A JSON object. Raises Invalid for anything else."""
+    """Parse a JSON object. Raises Invalid for anything else."""
     try:
         found = json.loads(data)
     except (ValueError, RecursionError) as error:
         raise Invalid(f"invalid JSON: {error}") from None
     if not isinstance(found, dict):
-        raise Invalid("send a JSON object")
+        raise Invalid("expected a JSON object")
     return cast("dict[str, Any]", found)
 
 
 class Socket:
-    """A WebSocket. When the browser closes it, the block that it is for is left; what the block raises on purpose is
-    told as the last message."""
+    """A WebSocket as a context manager. If the browser closes it, the `async with` block is cancelled. An error
+    raised in the block is sent as the last message."""
 
     def __init__(self, request: web.Request) -> None:
         self.response = web.WebSocketResponse(heartbeat=HEARTBEAT, max_msg_size=LARGEST_MESSAGE)
@@ -136,7 +136,7 @@ class Socket:
         await self.response.send_bytes(data)
 
     async def __aiter__(self) -> AsyncIterator[str | bytes]:
-        """What the browser sends; when it goes, the whole block ends."""
+        """Yield the browser's messages. When it disconnects, the enclosing block is cancelled."""
         while True:
             yield await self._messages.get()
 
@@ -146,7 +146,7 @@ Handler = Callable[[Call], Awaitable[web.StreamResponse]]
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """A method and path of the page's API."""
+    """A route of the web UI's API, and the role that it needs."""
 
     method: str
     path: str
@@ -155,7 +155,7 @@ class Route:
 
 
 def answer(body: object, status: int = 200) -> web.Response:
-    """Any JSON."""
+    """Return a JSON response."""
     data = json.dumps(body, separators=(",", ":"), ensure_ascii=False).encode()
     response = web.Response(body=data, status=status, content_type="application/json")
     if len(data) > 2_000:
@@ -164,5 +164,5 @@ def answer(body: object, status: int = 200) -> web.Response:
 
 
 def refusal(status: int, text: str, **more: object) -> web.Response:
-    """An error, as the page shows it."""
+    """Return an error response in the form that the browser displays."""
     return answer({"error": text, **more}, status)

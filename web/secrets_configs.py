@@ -1,4 +1,4 @@
-"""Networks, secrets and configs: made, and removed. What a secret holds is told to nobody."""
+"""Create and remove networks, secrets and configs. A secret's content is never returned."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ async def create(call: Call) -> web.StreamResponse:
     given = await call.body()
     name, data = given.get("name"), given.get("data", "")
     if not isinstance(name, str) or not name.strip() or not isinstance(data, str):
-        raise Invalid("name: give it one")
+        raise Invalid("a name is required")
     kind = _KINDS[call.part("kind")]
     spec: NetworkSpec | SecretSpec | ConfigSpec
     if kind == "network":

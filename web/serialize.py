@@ -1,6 +1,6 @@
-"""Objects of the cluster as JSON for the page: the names of their fields, without what is at its default.
+"""Convert cluster objects to JSON for the browser, leaving out fields that have their default value.
 
-Their `spec` is always there, if as `{}`: that of a node about which nobody has said anything.
+`spec` is always present, even if it is `{}`, as for a node that was never configured.
 """
 
 from __future__ import annotations
@@ -15,25 +15,25 @@ from pyswarm.objects import Cluster, Config, Node, NodeDescription, Object, Secr
 from pyswarm.transport import wire
 from pyswarm.transport.message import own_fields
 
-# `Any` here: like the codec of the wire, this is generic over every class and field of the contract.
+# `Any` is used because, like the wire codec, this module is generic over all message classes and fields.
 
 _SEEN_WHOLE: Mapping[type, frozenset[str]] = {
     Cluster: frozenset({"root_ca", "unlock_key"}),
     Node: frozenset({"certificates", "certificate_serial", "certificate_wanted"}),
     NodeDescription: frozenset({"root_ca", "store_roots", "wireguard_key", "certificate_issuer"}),
 }
-"""What is of no use to people, and left out always."""
+"""Fields that the web UI never shows."""
 _SEEN_AMONG_MANY: Mapping[type, frozenset[str]] = {
     Service: frozenset({"previous_spec"}),
 }
-"""What is left out besides where many objects are sent: a service has what its tasks are made of."""
+"""Fields that are also left out of lists, to keep them small."""
 _FILES = (Secret, Config)
 
 Write = Callable[[Any], Any]
 
 
 def brief(obj: Object) -> dict[str, Any]:
-    """An object among many: without what another one tells, and without the content of configs."""
+    """Serialize an object for a list, without bulky fields and the content of configs."""
     if isinstance(obj, Task):
         return _task(obj)
     found = _writer(type(obj), True)(obj)
@@ -43,12 +43,12 @@ def brief(obj: Object) -> dict[str, Any]:
 
 
 def whole(obj: Object) -> dict[str, Any]:
-    """All that there is to say of one object."""
+    """Serialize an object with all the fields that the web UI may show."""
     return _writer(type(obj), False)(obj)
 
 
 def _task(task: Task) -> dict[str, Any]:
-    """There are thousands of them: what lists and pictures show, and nothing that is long and says little."""
+    """Serialize only the fields that lists and tiles show, because there can be thousands of tasks."""
     status = task.status
     said: dict[str, Any] = {"state": _word(status.state), "timestamp": int(status.timestamp)}
     for name in ("err", "health", "paused", "exit_code"):
@@ -113,7 +113,7 @@ def _default(field: dataclasses.Field[Any]) -> Any:
 
 
 def _value(field: wire.Field, among_many: bool) -> Write | None:
-    """None where JSON takes the value as it is."""
+    """Return the converter for a field's values; None if they are valid JSON as they are."""
     if field.shape == "enum":
         return _word
     if field.shape == "map":

@@ -1,4 +1,4 @@
-"""What people do to services."""
+"""Scale, update, restart, roll back, stop, start and remove services."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from pyswarm.specs import IMAGE_LABEL, ServiceSpec, with_container
 from web.request import Call, Route, answer
 
 MOST = 100_000
-"""Replicas that can be asked for at once."""
+"""The maximum number of replicas."""
 
 
 async def _change(
     call: Call, found: Service, spec: ServiceSpec, *, force: bool = False, image: bool = False
 ) -> web.Response:
-    """Write the spec; `image` has the new one resolved to its digest."""
+    """Update the service's spec. With `image`, resolve the image to its digest."""
     resolve = "always" if image else "never"
     changed = await call.client.update(found, spec, force=force, resolve_image=resolve)
     return answer({"id": changed.id})
@@ -27,7 +27,7 @@ async def _change(
 async def scale(call: Call) -> web.StreamResponse:
     count = (await call.body()).get("replicas")
     if not isinstance(count, int) or isinstance(count, bool) or not 0 <= count <= MOST:
-        raise Invalid(f"replicas: a whole number from 0 to {MOST:,}")
+        raise Invalid(f"replicas must be a whole number from 0 to {MOST:,}")
     found = await call.named(Service)
     mode = found.spec.mode
     if mode.kind == "replicated":
@@ -35,14 +35,14 @@ async def scale(call: Call) -> web.StreamResponse:
     elif mode.kind == "replicated-job":
         mode = replace(mode, total_completions=count)
     else:
-        raise Invalid(f"{found.spec.name} runs on each node that it fits: it has no number of replicas")
+        raise Invalid(f"{found.spec.name} is a global service and cannot be scaled")
     return await _change(call, found, replace(found.spec, mode=mode))
 
 
 async def update_image(call: Call) -> web.StreamResponse:
     image = (await call.body()).get("image")
     if not isinstance(image, str) or not image.strip():
-        raise Invalid("image: name one, as in shop/web:2.1")
+        raise Invalid("specify an image, such as shop/web:2.1")
     image = image.strip()
     found = await call.named(Service)
     labels = dict(found.spec.labels)
@@ -54,7 +54,7 @@ async def update_image(call: Call) -> web.StreamResponse:
 
 
 async def restart(call: Call) -> web.StreamResponse:
-    """Every task is replaced by another one, as in an update."""
+    """Replace every task in a rolling update."""
     found = await call.named(Service)
     return await _change(call, found, found.spec, force=True)
 
@@ -64,10 +64,10 @@ async def roll_back(call: Call) -> web.StreamResponse:
 
 
 async def stop(call: Call) -> web.StreamResponse:
-    """Its tasks are told to stop, and get no successors until it is started."""
+    """Stop the service's tasks. They are not replaced until the service is started."""
     found = await call.named(Service)
     if found.spec.mode.kind != "replicated":
-        raise Invalid(f"{found.spec.name} is {found.spec.mode.kind}: only replicated services are stopped")
+        raise Invalid(f"{found.spec.name} is {found.spec.mode.kind}: only replicated services can be stopped")
     return await _change(call, found, replace(found.spec, stopped=True))
 
 

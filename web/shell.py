@@ -1,4 +1,4 @@
-"""A shell in a container, in the browser: keys one way, the terminal's bytes the other, and its size."""
+"""Connect a browser terminal to a shell in a container: input, output and window size."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from pyswarm.remote.terminal_session import Session, running_task
 from web.request import Call, Route, Socket, read_object
 
 SHELL = ("/bin/sh", "-c", "command -v bash >/dev/null 2>&1 && exec bash || exec sh")
-"""bash where the image has it."""
+"""Runs bash if the image has it, otherwise sh."""
 AHEAD = 512 * 1024
-"""Bytes that may be on their way before the browser has drawn them: so Ctrl-C is heard in a flood, too."""
+"""The maximum number of bytes sent but not yet drawn. It keeps Ctrl-C responsive during heavy output."""
 LARGEST = 1_000
-"""Rows and columns."""
+"""The maximum number of rows or columns."""
 
 
 class _Browser:
-    """The person at the terminal: keys come as bytes, sizes and what was drawn as JSON."""
+    """The browser's side of the terminal. Keys arrive as bytes; sizes and acknowledgements arrive as JSON."""
 
     def __init__(self, socket: Socket, session: Session) -> None:
         self._socket = socket
@@ -56,18 +56,18 @@ class _Browser:
 
 
 def size(value: object) -> int:
-    """Rows or columns. Raises Invalid."""
+    """Validate a number of rows or columns. Raises Invalid."""
     if not isinstance(value, int) or not 0 < value <= LARGEST:
-        raise Invalid(f"a terminal has from 1 to {LARGEST} rows and columns, not {value!r}")
+        raise Invalid(f"a terminal must have 1 to {LARGEST} rows and columns, not {value!r}")
     return value
 
 
 async def shell(call: Call) -> web.StreamResponse:
-    """A command in a task that runs, on whichever node: the best shell that it has, or `command`."""
+    """Run `command`, or else the best available shell, in a running task on any node."""
     try:
         argv = tuple(shlex.split(call.text("command"))) or SHELL
     except ValueError as error:
-        raise Invalid(f"the command cannot be read: {error}") from None
+        raise Invalid(f"cannot parse the command: {error}") from None
     task = await running_task(call.client, call.part("task"))
     start = ExecStart(
         task=task.id,

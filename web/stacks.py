@@ -1,4 +1,4 @@
-"""What people do to whole stacks."""
+"""Remove stacks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cluster as it is now, and every change of it, to the pages that are open."""
+"""Stream the cluster's current state and its changes to open browsers."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from web.watch import INVITED, Watch
 
 
 class Watches:
-    """One stream of events for all who see the same."""
+    """Shares one event stream among all users who may see the same objects."""
 
     def __init__(self, auth: Authenticator, clock: Clock) -> None:
         self._auth = auth
@@ -38,19 +38,19 @@ class Watches:
             await watch.close()
 
 
-CHANGED = "what you may see was changed: look again"
+CHANGED = "your permissions have changed; reconnecting"
 AGAIN = 1.0
-"""Seconds until the managers are asked again when they do not answer."""
+"""Seconds to wait before retrying when the managers do not answer."""
 KEY = web.AppKey("watches", Watches)
 
 
 def invite(app: web.Application, person: SignedInUser) -> None:
-    """Have the cluster ready for somebody who was given the page's address just now."""
+    """Start loading the cluster's state for a user who has just been given a sign-in link."""
     app[KEY].of(person).begin(INVITED)
 
 
 def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], AsyncIterator[None]]:
-    """For the application's life."""
+    """Return the cleanup context that owns the watches for the application's lifetime."""
 
     async def living(app: web.Application) -> AsyncIterator[None]:
         app[KEY] = watches = Watches(auth, clock)
@@ -61,7 +61,8 @@ def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], A
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """For as long as they may see it: the watch is not theirs alone, so the managers cannot end it for one."""
+    """Stream the state until the user's permissions change. The watch is shared, so the managers cannot end it for
+    one user."""
     person = await call.auth.anew(call.person)
     if person is None:
         raise PermissionDenied(CHANGED)
@@ -79,7 +80,7 @@ async def follow(call: Call) -> web.StreamResponse:
 
 
 async def _changed(call: Call, person: SignedInUser) -> None:
-    """Returns when they may see something else, or nothing: the managers end what they follow themselves then."""
+    """Return when the user's permissions change or their session ends, as seen on a stream of their own."""
     while True:
         events = cast(
             "AsyncGenerator[EventMessage]", call.client.events([("type", "cluster")], snapshot=True)

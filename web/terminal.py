@@ -1,7 +1,7 @@
-"""The terminal of the browser's shells: a page for a frame, and xterm.js from the package that ships it.
+"""Serve the terminal's iframe, and xterm.js from the package that ships it.
 
-xterm.js writes style sheets of its own into the document, which the policy of the whole page forbids. In a frame with
-nothing else in it they are allowed, and keys typed there are the shell's alone.
+xterm.js inserts inline style sheets, which the main page's content security policy forbids. The iframe allows them,
+and it keeps typed keys away from the web UI's shortcuts.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ async def page(call: Call) -> web.StreamResponse:
 
 
 async def library(call: Call) -> web.StreamResponse:
-    """xterm.js. Raises NotFound where its package is missing: the frame then does without."""
+    """Serve xterm.js. Raises NotFound if its package is missing; the iframe then uses a line-based terminal."""
     package = find_spec(LIBRARY)
     if package is None or package.origin is None:
         raise NotFound("the terminal's package is missing: install it with `pip install trame-xterm`")

@@ -1,4 +1,4 @@
-"""What has happened in the cluster, and what happens: the events that the managers keep, then each as it comes."""
+"""Stream the cluster's events: first those that the managers have kept, then new ones."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 TOGETHER = 0.05
-"""Seconds for which events are gathered."""
+"""Seconds for which events are batched."""
 MOST_TOGETHER = 500
 
 

@@ -1,4 +1,4 @@
-"""What tasks use, to the pages that show it."""
+"""Stream resource usage to the browser."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from web.request import Call, Route
 
 
 async def follow(call: Call) -> web.StreamResponse:
-    """Of all nodes and services; with `service=ID` of each of its tasks, too, and with `hour=ID` of each minute of the
-    last hour."""
+    """Stream the usage of all machines, nodes and services. `service=ID` adds that service's tasks, and `hour=ID`
+    adds that object's last hour."""
     past = frozenset(call.texts("hour"))
     figures = cast("AsyncGenerator[FiguresResponse]", call.client.figures(call.texts("service")))
     async with call.socket() as socket, aclosing(figures) as found:

@@ -1,4 +1,4 @@
-"""The people whom the cluster knows: for administrators; and everybody's own password."""
+"""Manage users (administrators only), and let users change their own password."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ async def people(call: Call) -> web.StreamResponse:
 
 
 async def save(call: Call) -> web.StreamResponse:
-    """A new one with `create`, or other roles for one whom the cluster knows."""
+    """Create a user if `create` is set; otherwise change an existing user's roles."""
     given = await call.body()
     request = SaveUserRequest(
         name=_text(given, "name"),
@@ -38,7 +38,7 @@ async def remove(call: Call) -> web.StreamResponse:
 
 
 async def set_password(call: Call) -> web.StreamResponse:
-    """Anybody's for administrators, and one's own for who knows the present one. The sessions end."""
+    """Set a password and end the user's sessions. Non-administrators can set only their own, with the current one."""
     given = await call.body()
     await call.client.set_password(
         _text(given, "password"), name=_text(given, "name"), current=_text(given, "current")
@@ -49,7 +49,7 @@ async def set_password(call: Call) -> web.StreamResponse:
 def _text(given: Mapping[str, Any], name: str) -> str:
     value = given.get(name, "")
     if not isinstance(value, str):
-        raise Invalid(f"{name} is a text")
+        raise Invalid(f"{name} must be a string")
     return value
 
 

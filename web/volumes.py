@@ -1,4 +1,4 @@
-"""Where volumes are, how large they are, and what people do to them."""
+"""Locate, move, fail over, back up, restore and remove volumes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from web.request import Call, Route, answer
 
 
 async def copies(call: Call) -> web.StreamResponse:
-    """What the nodes have of the volumes that the query names, of all without."""
+    """Return each node's copy of the volumes named in the query; of all volumes if none is named."""
     names = call.texts("name")
     volumes = {v.spec.name: v for v in await call.client.volumes() if not names or v.spec.name in names}
     found = await all_copies(call.client, list(volumes.values()))

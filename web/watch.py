@@ -1,7 +1,7 @@
-"""What those who look at the page see: one stream of the control API's events, and its objects as it told them.
+"""Keep a copy of the cluster's state from the control API's events, and send it to browsers.
 
-Who looks is told of what became different since he was last told, however often it did: a slow connection holds up
-nobody, and costs no memory. What is wrong, and what to do, is said by the very functions that `pyswarm why` asks.
+A browser gets only the latest version of what changed since its last message, so a slow connection blocks nobody
+and needs no queue. Problems and advice come from the same functions as `pyswarm why`.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ from web.serialize import brief
 log = logging.getLogger(__name__)
 
 GATHER = 0.04
-"""Seconds for which changes are gathered into one message."""
+"""Seconds for which changes are batched into one message."""
 AGAIN = 1.0
-"""Seconds until the managers are asked again when they did not answer."""
+"""Seconds to wait before retrying when the managers do not answer."""
 FRESH = 10.0
-"""Seconds after which what is said of trouble ("for 3 minutes") is said anew."""
+"""Seconds between refreshes of texts that contain a duration ("for 3 minutes")."""
 LINGER = 5.0
-"""Seconds for which events are still followed when nobody looks any more: a page that is loaded anew finds them."""
+"""Seconds to keep following events after the last browser has left, so that a reload is fast."""
 INVITED = 60.0
-"""Seconds for which they are followed for somebody who was given the page's address just now."""
+"""Seconds to follow events for a user who has just been given a sign-in link."""
 
 
 Ref = tuple[str, str]
@@ -47,33 +47,33 @@ Ref = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """What there is to say of a service, a node or a volume."""
+    """The status of a service, node or volume."""
 
     progress: Mapping[str, Any] | None
     answer: diagnosis.Answer | None
-    """None where all is well."""
+    """None if the object is healthy."""
     fixes: Sequence[Fix] = ()
     notice: str = ""
     """Something to know about a healthy service."""
     going: bool = False
-    """Whether nothing is wrong with it so far: it is on its way."""
+    """Whether it is only converging or has a minor warning."""
 
 
 class Viewer:
-    """One page that is open: what it has not been told yet."""
+    """The changes that one browser has not received yet."""
 
     def __init__(self) -> None:
         self.anew = True
-        """Whether it is to forget what it knows."""
+        """Whether the browser must discard its state."""
         self.refs: set[Ref] = set()
         self.said: set[Ref] = set()
         self.lost: str | None = None
-        """Why the cluster cannot be seen now; "" when it can again, None for no news."""
+        """Why the managers are unreachable; "" once they are back, None if that has not changed."""
         self.news = asyncio.Event()
 
 
 class Watch:
-    """The cluster as one set of people sees it, for as long as somebody looks."""
+    """The cluster's state as one set of users may see it. It is kept only while a browser is connected."""
 
     def __init__(self, client: Client, clock: Clock) -> None:
         self._client = client
@@ -84,27 +84,27 @@ class Watch:
         self._said: dict[Ref, Said] = {}
         self._viewers: set[Viewer] = set()
         self._stale: set[Ref] = set()
-        """Of whom something else may be said by now."""
+        """The objects whose status must be recomputed."""
         self._background = Background()
         self._following: asyncio.Task[None] | None = None
         self._lost = ""
         self._synced = False
 
-    # ------------------------------------------------------------------------------ for those who look
+    # ------------------------------------------------------------------------------ sending to browsers
 
     @property
     def idle(self) -> bool:
-        """Whether nobody looks, and nothing is kept."""
+        """Whether the watch has stopped and holds no state."""
         return self._following is None
 
     def begin(self, patience: float = LINGER) -> None:
-        """Somebody is about to look, within `patience` seconds."""
+        """Start following events for a browser that is expected within `patience` seconds."""
         if self._following is None:
             self._following = self._background.start(self._follow(), "following events")
             asyncio.get_running_loop().call_later(patience, self._rest)
 
     async def messages(self) -> AsyncGenerator[dict[str, Any]]:
-        """What a page is told, for as long as it is asked for."""
+        """Yield the messages for one browser."""
         async with self._looking() as viewer:
             while True:
                 await viewer.news.wait()
@@ -127,7 +127,7 @@ class Watch:
                 asyncio.get_running_loop().call_later(LINGER, self._rest)
 
     def _rest(self) -> None:
-        """When nobody looks, nothing is asked, and nothing kept."""
+        """Stop following events and drop the state, unless a browser is connected."""
         if self._viewers or self._following is None:
             return
         self._following.cancel()
@@ -138,7 +138,7 @@ class Watch:
         await self._background.end()
 
     def _message(self, viewer: Viewer) -> dict[str, Any]:
-        """What the viewer has not been told, which counts as told from now on."""
+        """Return the viewer's pending changes and mark them as sent."""
         message: dict[str, Any] = {"now": self._clock.now()}
         if viewer.anew and self._synced:
             message["anew"] = True
@@ -168,14 +168,14 @@ class Watch:
         viewer.lost = self._lost or viewer.lost
         viewer.news.set()
 
-    # ------------------------------------------------------------------------------ what the managers tell
+    # ------------------------------------------------------------------------------ following the managers
 
     async def _follow(self) -> None:
         while True:
             try:
                 await self._listen()
             except PyswarmError as error:
-                log.info("the managers cannot be asked: %s", error)
+                log.info("cannot reach the managers: %s", error)
                 self._trouble(str(error))
             except Exception as error:
                 log.exception("events could not be followed")
@@ -205,7 +205,7 @@ class Watch:
         self._objects, self._tasks, self._said, self._synced = {}, {}, {}, False
 
     def _begin(self, found: Sequence[Object]) -> None:
-        """All that exists."""
+        """Replace the state with a full snapshot."""
         self._forget()
         for obj in found:
             self._keep(obj)
@@ -225,8 +225,8 @@ class Watch:
         self._objects.setdefault(kind, {})[obj.id] = obj
 
     def _shared(self, task: Task) -> Task:
-        """The task with what managers leave out, its service's present spec: thousands of tasks have the same one, and
-        what its service becomes later will be compared with it."""
+        """Fill in the spec that managers leave out of a task: its service's current one. Thousands of tasks share
+        that object, and later versions of the service are compared with it."""
         service = self._objects.get("service", {}).get(task.service_id)
         if not isinstance(service, Service) or service.spec_version != task.spec_version:
             return task
@@ -259,10 +259,10 @@ class Watch:
         elif isinstance(obj, Node):
             self._ask_about({(kind, obj.id), *(("service", id) for id in self._objects.get("service", {}))})
 
-    # ------------------------------------------------------------------------------ what is to be said of it
+    # ------------------------------------------------------------------------------ computing status
 
     def _ask_about(self, refs: set[Ref]) -> None:
-        """Soon: a deploy changes a thousand tasks of a service in one moment."""
+        """Recompute these statuses after a short delay, because a deploy changes many tasks at once."""
         if not self._stale:
             asyncio.get_running_loop().call_later(GATHER / 2, self._answer)
         self._stale |= refs
@@ -272,7 +272,7 @@ class Watch:
         self._explain(stale)
 
     async def _age(self) -> None:
-        """Say anew what tells of time."""
+        """Periodically refresh the texts that contain a duration."""
         while True:
             await asyncio.sleep(FRESH)
             self._ask_about({ref for ref, said in self._said.items() if said.answer is not None})
@@ -350,14 +350,14 @@ class Watch:
 
 
 def _found(event: EventMessage) -> Sequence[Object]:
-    """What exists, as one of the first events tells."""
+    """Return the objects in a snapshot event."""
     if event.found is None:
         return (unbox(event.object),)
     return tuple(obj for kind in KINDS for obj in getattr(event.found, f"{kind}s", ()))
 
 
 def _told(said: Said | None) -> dict[str, Any] | None:
-    """For the page: None for what is gone."""
+    """Serialize a status; None for a removed object."""
     if said is None:
         return None
     found: dict[str, Any] = {}

@@ -85,7 +85,7 @@ async def test_a_folder_beside_the_file_is_no_folder_of_the_nodes(tmp_path: Path
         text = "services:\n  a:\n    image: x\n    volumes:\n      - /srv:/a\n      - ./site:/b\n      - ~/c:/c\n"
         found = await page("POST", "/api/compose/check", sent(text))
         assert [each["line"] for each in found["problems"]] == [6, 7]
-        assert found["problems"][0]["text"].startswith("site would be a folder beside this file")
+        assert found["problems"][0]["text"].startswith("site is a relative bind mount")
 
 
 async def test_the_plan_has_waves_and_changes_nothing(tmp_path: Path) -> None:
@@ -127,8 +127,8 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
     async with page_over(tmp_path) as page:
         for body, words in (
             ({}, "no file"),
-            ({"files": {"../x": ""}}, "beside"),
-            ({"files": {"/etc/x": ""}}, "beside"),
+            ({"files": {"../x": ""}}, "not a valid file name"),
+            ({"files": {"/etc/x": ""}}, "not a valid file name"),
             ({"files": {"x": 5}}, "text or base64"),
             ({"files": {"x": "a" * 1_000, "y": "b"}}, "MiB together"),
             ({"files": {str(n): "" for n in range(201)}}, "more than 200 files"),

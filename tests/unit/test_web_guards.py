@@ -23,7 +23,7 @@ async def test_a_token_lets_one_browser_in(tmp_path):
         assert "HttpOnly" in cookie and "SameSite=Strict" in cookie
         assert (await page("GET", "/api/session"))["person"]["name"] == "ann"
         page.http.session.cookie_jar.clear()
-        assert "been used" in (await page("POST", "/api/session", {"token": token}, status=403))["error"]
+        assert "already used" in (await page("POST", "/api/session", {"token": token}, status=403))["error"]
         await page("GET", "/api/session", status=401)
 
 

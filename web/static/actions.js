@@ -1,4 +1,4 @@
-// What people do to services and stacks: the same from every view.
+// Actions on services and stacks, shared by all views.
 
 import { act, posting } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";

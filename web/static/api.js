@@ -1,8 +1,8 @@
-// Requests to the server of this page.
+// Requests to the web UI's server.
 
 import { fail, say } from "./notices.js";
 
-/** What the server refused, with its reason as the message. */
+/** An error response; the message is the server's reason. */
 export class Failure extends Error {
   constructor(message, status, more) {
     super(message);
@@ -11,7 +11,7 @@ export class Failure extends Error {
   }
 }
 
-/** The JSON that the server answers with. Throws a Failure. */
+/** Returns the JSON response. Throws a Failure. */
 export async function ask(method, path, body) {
   const request = { method, headers: body === undefined ? {} : { "Content-Type": "application/json" }, body: body === undefined ? undefined : JSON.stringify(body) };
   const again = () => new Promise((resolve) => setTimeout(resolve, 300)).then(() => fetch(path, request));
@@ -33,7 +33,7 @@ export async function ask(method, path, body) {
   throw new Failure(found.error || response.statusText, response.status, found);
 }
 
-/** Ask for a change, and tell how it ended: `done`, or the reason why not. Returns the answer, or null. */
+/** Sends a request, then shows `done` or the error. Returns the response, or null on error. */
 export async function act(method, path, body, done) {
   try {
     const found = await ask(method, path, body);
@@ -53,7 +53,7 @@ export function posting(path, done, more = {}) {
   };
 }
 
-/** A stream: `message` gets each JSON value or ArrayBuffer; `closed` the server's reason, "" for none. */
+/** Opens a WebSocket. `message` gets each JSON value or ArrayBuffer; `closed` gets the server's error, or "". */
 export function socket(path, { message, opened, closed }) {
   const address = new URL(path, location.href);
   address.protocol = address.protocol.replace("http", "ws");

@@ -1,4 +1,4 @@
-// The cluster, as the server tells of it: objects by kind and id, and what there is to say of services and nodes.
+// The browser's copy of the cluster's state: objects by kind and id, and their status.
 
 import { ask, socket } from "./api.js";
 
@@ -7,7 +7,7 @@ const AGAIN = 1000; // milliseconds until a lost connection is tried again
 class State extends EventTarget {
   live = false;
   synced = false;
-  lost = ""; // why the cluster cannot be seen now
+  lost = ""; // why the server or the managers are unreachable
   skew = 0; // seconds that the server's clock is ahead of this one
   #kinds = new Map();
   #tasks = { service_id: new Map(), node_id: new Map() };
@@ -15,7 +15,7 @@ class State extends EventTarget {
   #versions = new Map();
   #stream = null;
 
-  /** All objects of a kind, by name. */
+  /** Returns all objects of a kind, sorted by name. */
   all(kind) {
     const versioned = this.#versions.get(`all ${kind}`);
     const version = this.version(kind);
@@ -26,7 +26,7 @@ class State extends EventTarget {
     return found;
   }
 
-  /** The same in no order, which takes a moment where there are thousands. */
+  /** Returns all objects of a kind unsorted, which is faster for thousands. */
   every(kind) {
     return [...(this.#kinds.get(kind)?.values() ?? [])];
   }
@@ -35,7 +35,7 @@ class State extends EventTarget {
     return this.#kinds.get(kind)?.get(id);
   }
 
-  /** By name, or else by id. */
+  /** Finds an object by name, or else by id. */
   named(kind, name) {
     return this.all(kind).find((each) => nameOf(each) === name) ?? this.get(kind, name);
   }
@@ -48,12 +48,12 @@ class State extends EventTarget {
     return [...(this.#tasks.node_id.get(node)?.values() ?? [])];
   }
 
-  /** `{progress, trouble}` of a service or a node: see web/watch.py. */
+  /** Returns `{progress, trouble, notice}` of a service, node or volume; see web/watch.py. */
   said(kind, id) {
     return this.#said.get(`${kind}/${id}`) ?? {};
   }
 
-  /** What is wrong: `{kind, id, said, todo, log_of}`, nodes first. */
+  /** Returns all problems as `{kind, id, said, todo, fixes, log_of}`, nodes first. */
   troubles() {
     const found = [];
     for (const [ref, said] of this.#said) {
@@ -64,7 +64,7 @@ class State extends EventTarget {
     return found.sort((a, b) => byName(a.kind, b.kind) || byName(nameOf(this.get(a.kind, a.id)), nameOf(this.get(b.kind, b.id))));
   }
 
-  /** A number that is another one when something changed of a kind, or of `tasks on NODE`, `tasks of SERVICE`. */
+  /** Returns a counter that changes with each change to a kind, to `tasks on NODE` or to `tasks of SERVICE`. */
   version(of) {
     return this.#versions.get(of) ?? 0;
   }
@@ -168,7 +168,7 @@ class State extends EventTarget {
     this.#versions.set(name, this.version(name) + 1);
   }
 
-  /** Say that something that belongs to the cluster, and is kept elsewhere, has changed. */
+  /** Notifies views of a change to data that is kept elsewhere, such as usage. */
   changed(kind) {
     this.#tell(new Set([kind]));
   }
@@ -179,10 +179,10 @@ class State extends EventTarget {
   }
 }
 
-/** Names in the order in which people look for them: node2 before node10. */
+/** Compares names in natural order: node2 before node10. */
 export const byName = new Intl.Collator("en", { numeric: true }).compare;
 
-/** The name that people know an object by: web/static knows nodes by their machine, tasks by service and slot. */
+/** Returns an object's display name: the host name of a node, the service and slot of a task. */
 export function nameOf(object) {
   if (!object) return "";
   if (object.service_id !== undefined || object.service_name !== undefined) {

@@ -1,4 +1,4 @@
-// Deploy: a Compose file that is dropped or written here, its mistakes, what it would change, and how far that is.
+// The Deploy view: edit or drop a Compose file, see its errors, preview the changes, and follow the deploy.
 
 import { act, ask, socket } from "./api.js";
 import { h } from "./dom.js";
@@ -16,7 +16,7 @@ const EXAMPLE = `services:
 `;
 const SIGNS = { create: ["+", "good"], update: ["~", "busy"], replace: ["±", "bad"], remove: ["−", "bad"], keep: ["!", "idle"] };
 
-// What was written outlives a look at another view.
+// The draft is kept while the user visits other views.
 const draft = { stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), prune: false };
 
 customElements.define(
@@ -25,7 +25,7 @@ customElements.define(
     #open = draft.main;
     #checked = { problems: [], warnings: [], missing: [], services: [] };
     #timer = 0;
-    #reading = false; // the server has not said yet what it thinks of the file
+    #reading = false; // the server has not checked the current text yet
     #asked = 0;
     #plan = null;
     #busy = "";
@@ -55,7 +55,7 @@ customElements.define(
       this.#changed();
     }
 
-    /** Whatever was planned is old. The server is asked when nobody has typed for a moment. */
+    /** Discards the preview, and checks the file once the user pauses typing. */
     #changed() {
       this.#plan = this.#done = this.#progress = null;
       this.#stream?.close();
@@ -87,7 +87,7 @@ customElements.define(
       this.update();
     }
 
-    /** Files beside the one that is there; a new Compose file takes its place. */
+    /** Adds dropped files. A dropped Compose file replaces the current one. */
     async #take(transfer) {
       const found = await dropped(transfer);
       for (const [name, file] of found) draft.pool.set(name, file);
@@ -150,7 +150,7 @@ customElements.define(
       });
     }
 
-    // ------------------------------------------------------------------------------ what is to be seen
+    // ------------------------------------------------------------------------------ rendering
 
     render() {
       const { problems, warnings } = this.#checked;

@@ -1,17 +1,17 @@
-// What is to be seen, as values, and the fewest changes that bring the document there. Strings become text nodes, always.
+// A small virtual DOM. Strings always become text nodes, so data is never parsed as HTML.
 
 const SVG = "http://www.w3.org/2000/svg";
 const SVG_TAGS = new Set(["svg", "path", "g", "circle", "rect", "line", "polyline", "polygon", "text", "title", "defs", "marker"]);
-const OPTION = new Set(["option", "li"]); // elements that have a value before they have their text
+const OPTION = new Set(["option", "li"]); // their value is set as an attribute, because it is set before their text
 const AS_PROPERTY = new Set(["value", "checked", "disabled", "hidden", "open", "selected", "indeterminate", "readOnly"]);
 const SAFE_LINK = /^(?:[/#?]|https?:|blob:|mailto:)/i;
 
-/** An element: `h("a", {href: "/", class: "x", onclick: f, key: id}, "text", [more, ...])`. Null and false are nothing. */
+/** Describes an element: `h("a", {href: "/", class: "x", onclick: f, key: id}, "text", [more, ...])`. Null and false are skipped. */
 export function h(tag, props, ...children) {
   return { tag, props: props ?? {}, children: flat(children, []), key: props?.key };
 }
 
-/** The same as `make()`, which is asked again only when one of `deps` is another one. For what many lists hold. */
+/** Like `make()`, but calls it again only when one of `deps` has changed. Use it for items of long lists. */
 export function cached(key, deps, make) {
   return { make, deps, key };
 }
@@ -24,12 +24,12 @@ function flat(children, into) {
   return into;
 }
 
-/** Make the children of `parent` what `wanted` says. Elements are kept by their key, others by their place. */
+/** Updates the children of `parent` to match `wanted`. Elements are matched by key, or else by position. */
 export function render(parent, wanted) {
   patchChildren(parent, flat([wanted], []));
 }
 
-const MADE_OF = Symbol("made of"); // of a node: the value that it was made from
+const MADE_OF = Symbol("made of"); // on a DOM node: the description that it was rendered from
 
 function patchChildren(parent, wanted) {
   const keyed = new Map();
@@ -55,7 +55,7 @@ function patchChildren(parent, wanted) {
   while (cursor) cursor = removed(cursor);
 }
 
-/** Take a node out; the one after it. */
+/** Removes a node and returns its next sibling. */
 function removed(node) {
   const next = node.nextSibling;
   node.remove();
@@ -114,8 +114,8 @@ function patch(node, value) {
 function change(node, before, value) {
   for (const name in before.props) if (!(name in value.props)) set(node, name, before.props[name], undefined);
   for (const name in value.props) set(node, name, before.props[name], value.props[name]);
-  if (!value.props.own) patchChildren(node, value.children); // `own`: the element looks after its children itself
-  if (value.tag === "select" && value.children.length !== before.children.length) node.value = value.props.value ?? node.value; // it may have just come
+  if (!value.props.own) patchChildren(node, value.children); // `own`: the element renders its children itself
+  if (value.tag === "select" && value.children.length !== before.children.length) node.value = value.props.value ?? node.value; // the selected option may be new
 }
 
 function set(node, name, from, to) {
@@ -128,7 +128,7 @@ function set(node, name, from, to) {
     for (const key in from ?? {}) if (!(key in (to ?? {}))) node.style.removeProperty(key);
     for (const key in to ?? {}) if (from?.[key] !== to[key]) node.style.setProperty(key, to[key]);
   } else if (name === "data") {
-    node.data = to; // whatever a custom element of ours is given
+    node.data = to; // the input of one of our custom elements
   } else if (AS_PROPERTY.has(name) && !(name === "value" && OPTION.has(node.localName))) {
     if (name === "value" ? from !== to && node.value !== String(to ?? "") : node[name] !== Boolean(to)) node[name] = name === "value" ? (to ?? "") : Boolean(to);
   } else if (from !== to) {

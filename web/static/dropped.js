@@ -1,9 +1,9 @@
-// Files that somebody drops or chooses, whole folders too.
+// Reads dropped or chosen files, including whole folders.
 
 const MOST = 2_000;
 const LEFT_OUT = new Set([".git", "node_modules", ".venv", "__pycache__"]);
 
-/** Files by their name beside the Compose file, of a drop or of an `<input type="file">`. */
+/** Returns the files of a drop or an `<input type="file">`, by their path relative to the Compose file. */
 export async function dropped(transfer) {
   const found = new Map();
   const entries = [...(transfer.items ?? [])].map((item) => item.webkitGetAsEntry?.()).filter(Boolean);
@@ -28,7 +28,7 @@ async function walk(entry, folder, found) {
   }
 }
 
-/** Which of these is the Compose file; "" if none looks like one. */
+/** Returns the name of the Compose file among these; "" if there is none. */
 export function composeFile(names) {
   const inFolder = [...names].filter((name) => !name.includes("/"));
   return (
@@ -39,7 +39,7 @@ export function composeFile(names) {
   );
 }
 
-/** A file's content as the server takes it: text, or base64 of what is none. */
+/** Returns a file's content for the server: text, or base64 for a binary file. */
 export async function content(file) {
   const data = new Uint8Array(await file.arrayBuffer());
   try {

@@ -1,9 +1,9 @@
-// A field for a file of YAML: numbered lines, colours, and what is wrong at the line where it is.
+// A YAML editor with line numbers, syntax highlighting and inline errors.
 
 import { h, render } from "./dom.js";
 
 const ROW = 20; // pixels, as in deploy.css
-const MORE = 10; // lines beyond both edges
+const MORE = 10; // extra lines drawn above and below the visible ones
 const TOKENS = /(?<comment>(?:^|\s)#.*$)|(?<key>(?<=^[\s-]*)(?:"[^"]*"|'[^']*'|[^\s#'"][^:#]*?)(?=:(?:\s|$)))|(?<variable>\$\{[^}]*\}|\$[A-Za-z_]\w*)|(?<text>"(?:[^"\\]|\\.)*"|'[^']*')|(?<word>(?<=[:\s[,])(?:true|false|null|-?\d[\d.]*)(?=[\s,\]}]|$))/g;
 
 class CodeEditor extends HTMLElement {
@@ -15,7 +15,7 @@ class CodeEditor extends HTMLElement {
   #soon = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
   #size = new ResizeObserver(this.#soon);
 
-  /** `{text, problems, name, lines}`: problems are `{line, column, text}`; `lines`: whether it is YAML, to be coloured. */
+  /** `{text, problems, name, lines}`. Problems are `{line, column, text}`; `lines` turns on YAML highlighting. */
   set data({ text, problems, name }) {
     this.#area.setAttribute("aria-label", name);
     if (this.#area.value !== text) this.#area.value = text;
@@ -46,7 +46,7 @@ class CodeEditor extends HTMLElement {
     this.#frame = 0;
   }
 
-  /** Put the cursor there, and show it. */
+  /** Moves the cursor to a position and scrolls to it. */
   goto(line, column) {
     const before = this.#lines.slice(0, line - 1).reduce((sum, each) => sum + each.length + 1, 0);
     this.#area.focus({ preventScroll: true });
@@ -54,14 +54,14 @@ class CodeEditor extends HTMLElement {
     this.scrollTop = Math.max(0, line * ROW - this.clientHeight / 2);
   }
 
-  /** The next line begins where this one does, and further in after a colon. */
+  /** Keeps the indentation on a new line, and increases it after a colon. */
   #key(event) {
     if (event.key !== "Enter" || event.ctrlKey || event.isComposing) return;
     const { value, selectionStart } = this.#area;
     const line = value.slice(value.lastIndexOf("\n", selectionStart - 1) + 1, selectionStart);
     const indent = /^\s*/.exec(line)[0] + (/:\s*$/.test(line) ? "  " : "");
     event.preventDefault();
-    document.execCommand("insertText", false, `\n${indent}`); // the one way that can be undone
+    document.execCommand("insertText", false, `\n${indent}`); // the only way to insert text that supports undo
   }
 
   #measure() {

@@ -1,4 +1,4 @@
-// What has happened in the cluster, the newest first, and what happens.
+// The Events view: past and live events, the newest first.
 
 import { socket } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
@@ -8,8 +8,8 @@ import { go } from "./router.js";
 import { View } from "./view.js";
 
 const MOST = 20_000; // events that are kept
-const STEP = 200; // rows that are shown at first, and more of each time
-const AGAIN = 1000; // milliseconds until a lost stream is taken up again
+const STEP = 200; // rows shown initially, and added by each click
+const AGAIN = 1000; // milliseconds until a lost connection is retried
 const KINDS = { service: "Services", task: "Tasks", node: "Nodes", network: "Networks", volume: "Volumes", secret: "Secrets", config: "Configs", user: "Users" };
 const TIME = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat(undefined, { weekday: "long", day: "numeric", month: "long" });
@@ -35,7 +35,7 @@ customElements.define(
     }
 
     #follow() {
-      let first = true; // the kept events come anew with each connection
+      let first = true; // each connection starts with the full history
       this.#stream = socket("/api/events", {
         opened: () => {
           this.#lost = "";

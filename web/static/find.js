@@ -1,4 +1,4 @@
-// `/`: whatever has a name, found by typing.
+// The search dialog (`/`): finds any object by name.
 
 import { cluster, hostOf, nameOf } from "./cluster.js";
 import { h, render } from "./dom.js";
@@ -37,7 +37,7 @@ export function stackNames() {
   return [...names].sort();
 }
 
-/** How well it fits: 0 not at all. A beginning is better than a middle, a whole word than a part. */
+/** Scores a match; 0 is none. A match at the start of the name or of a word scores higher. */
 function fit(text, words) {
   const name = text.toLowerCase();
   let score = 1;

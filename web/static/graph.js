@@ -1,4 +1,4 @@
-// What waits for what: services in columns, each to the right of all that it depends on.
+// The dependency graph. Each service is in a column to the right of its dependencies.
 
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
@@ -10,7 +10,7 @@ const ACROSS = 62;
 const DOWN = 16;
 const WORDS = { service_healthy: "healthy", service_completed_successfully: "completed", service_started: "started" };
 
-/** null where nothing waits for anything. */
+/** Returns null if no service has a dependency. */
 export function graph(services) {
   const byName = new Map(services.map((each) => [each.spec.name, each]));
   const edges = services.flatMap((to) => (to.spec.depends_on ?? []).filter((dep) => byName.has(dep.service)).map((dep) => ({ from: byName.get(dep.service), to, how: dep.condition ?? "service_started" })));
@@ -56,7 +56,7 @@ export function graph(services) {
   );
 }
 
-/** Whether `to` waits for `from`, by whatever is in between: such a line is told by the others. */
+/** Returns whether `to` depends on `from` indirectly, which makes a direct edge redundant. */
 function leads(from, to, edges, seen) {
   if (from === to) return true;
   if (seen.has(from)) return false;
@@ -64,12 +64,12 @@ function leads(from, to, edges, seen) {
   return edges.some((edge) => edge.from === from && leads(edge.to, to, edges, seen));
 }
 
-/** Column and row of each service. Rows follow those of what a service depends on, so that few lines cross. */
+/** Returns each service's column and row. Rows follow those of its dependencies, so that few edges cross. */
 function arrange(services, edges) {
   const depth = new Map();
   const below = (service, seen) => {
     if (depth.has(service)) return depth.get(service);
-    if (seen.has(service)) return 0; // a circle, which no deploy lets through
+    if (seen.has(service)) return 0; // a cycle, which deploys reject
     seen.add(service);
     const found = edges.filter((edge) => edge.to === service).map((edge) => below(edge.from, seen) + 1);
     depth.set(service, Math.max(0, ...found));

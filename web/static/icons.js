@@ -1,4 +1,4 @@
-// Small pictures, drawn with lines of one width on a field of 24.
+// Line icons on a 24 by 24 grid.
 
 import { h } from "./dom.js";
 
@@ -34,7 +34,7 @@ const PATHS = {
   leave: "M14 4h6v16h-6M10 8l-4 4 4 4M6 12h10",
 };
 
-/** A picture beside a word: it says nothing by itself. */
+/** Returns a decorative icon, hidden from screen readers. */
 export function icon(name) {
   return h("svg", { viewBox: "0 0 24 24", class: "icon", "aria-hidden": "true" }, h("path", { d: PATHS[name] ?? PATHS.more }));
 }

@@ -1,4 +1,4 @@
-// The list of a log's lines: however many there are, only those that can be seen are in the document.
+// A virtual list of log lines: only the visible ones are in the document.
 
 import { h, render } from "./dom.js";
 import { dialog, say } from "./notices.js";
@@ -6,8 +6,8 @@ import { LEVELS, pieces, readable } from "./logtext.js";
 import { matcher } from "./logstream.js";
 
 const ROW = 20; // pixels, as in logs.css
-const MORE = 15; // rows beyond both edges
-const CALM = 80; // milliseconds between looks at new lines: nobody reads faster
+const MORE = 15; // extra rows drawn above and below the visible ones
+const CALM = 80; // the minimum milliseconds between redraws for new lines
 
 export class LogLines extends HTMLElement {
   #stream = null;
@@ -15,9 +15,9 @@ export class LogLines extends HTMLElement {
   #rows = document.createElement("div");
   #space = document.createElement("div");
   #frame = 0;
-  #drawn = 0; // lines that the height is for
+  #drawn = 0; // the number of lines that the current height was computed for
   #following = true;
-  #top = null; // {line, offset}: what is at the upper edge, and stays there when lines come or go
+  #top = null; // {line, offset}: the line at the top edge, which stays in place when lines are added or dropped
   #chosen = null;
   #older = null;
   #soon = () => (this.#frame ||= requestAnimationFrame(() => this.#draw()));
@@ -30,7 +30,7 @@ export class LogLines extends HTMLElement {
   };
   #size = new ResizeObserver(this.#soon);
 
-  /** `{stream, find, one}`: `one` when all lines are of one task, which then need not name it. */
+  /** `{stream, find, one}`. With `one`, all lines are from one task, so its name is hidden. */
   set data({ stream, find, one }) {
     this.#find = matcher(find);
     this.classList.toggle("one", one);
@@ -68,7 +68,7 @@ export class LogLines extends HTMLElement {
     cancelAnimationFrame(this.#frame);
   }
 
-  /** To the newest line, and on with those that come. */
+  /** Scrolls to the newest line and keeps following. */
   end() {
     this.#following = true;
     this.#stream.reading = false;
@@ -76,7 +76,7 @@ export class LogLines extends HTMLElement {
     this.#soon();
   }
 
-  /** Bring a line to the middle. */
+  /** Scrolls a line to the middle. */
   show(line) {
     const at = this.#stream.shown.indexOf(line);
     if (at < 0) return;
@@ -154,7 +154,7 @@ export class LogLines extends HTMLElement {
     );
   }
 
-  /** The text, with what is looked for marked in it. */
+  /** Returns the text with the search's matches highlighted. */
   #marked(text) {
     if (!this.#find) return text;
     const found = [];
@@ -183,7 +183,7 @@ export class LogLines extends HTMLElement {
     this.#soon();
   }
 
-  /** All of one line. */
+  /** Shows a whole line in a dialog. */
   async #open(line) {
     if (!line) return;
     this.#chosen = line;

@@ -1,4 +1,4 @@
-// Logs of a task, a service, a stack or all: in order of time, live, and back to the first line.
+// The Logs view: the live and past logs of a task, service, stack or the whole cluster, in time order.
 
 import { cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -38,7 +38,7 @@ customElements.define(
       this.update();
     }
 
-    /** A stream of what the address names; the filter alone needs no new one. */
+    /** Opens a stream for the source in the URL. If only the filter has changed, the current stream is kept. */
     #ask() {
       const { query } = this.route;
       const asked = JSON.stringify([this.#of, query.get("at")]);
@@ -57,12 +57,12 @@ customElements.define(
       return { find: this.route.query.get("find") ?? "", level: Number(this.route.query.get("level") ?? 0) };
     }
 
-    /** Whose logs: `?of=NAME`, or `?service=`, `?task=` and `?stack=`, which mean the same. */
+    /** The sources: `?of=NAME`, or the equivalent `?service=`, `?task=` and `?stack=`. */
     get #of() {
       return ["of", "service", "task", "stack"].flatMap((name) => this.route.query.getAll(name));
     }
 
-    /** The same address with something else in it. */
+    /** Changes query parameters of the current URL. */
     #with(changes) {
       const query = new URLSearchParams(this.route.query);
       if ("of" in changes) for (const name of ["service", "task", "stack"]) query.delete(name);

@@ -1,14 +1,14 @@
-// The lines that a person has before them: the past in pieces, what comes, and never more than a browser can hold.
+// The loaded log lines: pages of history and the live stream, within a memory limit.
 
 import { ask, socket } from "./api.js";
 import { fields, level, plain } from "./logtext.js";
 
 const MOST = 50_000; // lines
 const MOST_TEXT = 24_000_000; // characters
-const AT_ONCE = 5_000; // lines that go together when there are too many
-const ROOMY = MOST_TEXT * 0.8; // characters that are left when there were too many
-const FULL = 8_000; // what a batch has in its rows when more were waiting: see web/logs.py
-const AGAIN = 1000; // milliseconds until a lost stream is taken up again
+const AT_ONCE = 5_000; // lines dropped at once when the limit is reached
+const ROOMY = MOST_TEXT * 0.8; // characters kept after the limit was reached
+const FULL = 8_000; // the length of `rows` in a full batch, which means that more lines are waiting; see web/logs.py
+const AGAIN = 1000; // milliseconds until a lost connection is retried
 const SECOND = 1_000_000;
 
 export class Line {
@@ -32,13 +32,13 @@ export class Line {
     return this.#json;
   }
 
-  /** Its place in LEVELS; -1 where it does not say. */
+  /** The line's index in LEVELS; -1 if it has no level. */
   get level() {
     return (this.#level ??= level(this.plain, this.json));
   }
 }
 
-/** What makes a line one that is looked for: text in any case, or an expression between slashes. Null for nothing. */
+/** Returns the RegExp for a search: plain text or /regex/, both case-insensitive. Null if it is empty or invalid. */
 export function matcher(find) {
   const expression = /^\/(.+)\/$/.exec(find);
   try {
@@ -53,32 +53,32 @@ export function searchError(find) {
   return find && !matcher(find) ? `${find} is not a valid regular expression, so the lines are not filtered.` : null;
 }
 
-/** Tells of a "change". The lines that pass the filter are `shown`; `lost` counts those that went at their front. */
+/** Emits "change". `shown` has the lines that pass the filter; `lost` counts those dropped from its start. */
 export class LogStream extends EventTarget {
   lines = [];
   shown = [];
   lost = 0;
-  state = "loading"; // live; past: what came after these lines was let go; broken: `reason` says why
+  state = "loading"; // also "live"; "past": newer lines were dropped; "broken": see `reason`
   reason = "";
   warnings = [];
   loading = false;
   paused = false;
-  reading = false; // somebody looks at older lines: they must not go
-  late = 0; // seconds that lines take to come, when more come than can be taken in
+  reading = false; // the user is reading older lines, so they must not be dropped
+  late = 0; // seconds of lag when lines arrive faster than they can be processed
   #of;
-  #at; // only what was before this moment, or 0
+  #at; // show only lines before this time; 0 for no limit
   #find = "";
   #matcher = null;
   #level = 0;
-  #before = null; // where the past goes on that is not loaded; null at its beginning
-  #sparse = null; // {count, before}: the first lines were asked for with a filter, so that others lack between them
+  #before = null; // the cursor for the next page of history; null at the start of the logs
+  #sparse = null; // {count, before}: the first `count` lines were loaded with a filter, so there are gaps between them
   #text = 0;
   #socket = null;
-  #owed = 0; // batches that the server has not heard of yet
+  #owed = 0; // batches not yet acknowledged
   #timer = 0;
   #closed = false;
 
-  /** `of`: names of services, tasks and stacks; [] is all. With `at` (seconds) the lines before that moment. */
+  /** `of` has names of services, tasks and stacks; [] means all. With `at` (seconds), only earlier lines are loaded. */
   constructor(of, { find = "", level = 0, at = 0 } = {}) {
     super();
     this.#of = of;
@@ -93,12 +93,12 @@ export class LogStream extends EventTarget {
     this.#socket?.close();
   }
 
-  /** Whether there is more of the past. */
+  /** Whether there is more history to load. */
   get more() {
     return this.#before !== null;
   }
 
-  /** Whether the server waits until something here goes or is read. */
+  /** Whether the stream is held back, because it is paused or the buffer is full while the user reads. */
   get held() {
     return this.state === "live" && (this.paused || (this.reading && this.#full));
   }
@@ -107,7 +107,7 @@ export class LogStream extends EventTarget {
     return this.lines.length >= MOST || this.#text >= MOST_TEXT;
   }
 
-  /** The address of all of this as a file. */
+  /** The URL for downloading these logs. */
   get file() {
     return this.#address("/api/logs/file", { find: this.#text_to_find, until: this.#at });
   }
@@ -122,9 +122,9 @@ export class LogStream extends EventTarget {
     return `${path}?${query}`;
   }
 
-  // ---------------------------------------------------------------------------------- what is wanted
+  // ---------------------------------------------------------------------------------- filter and pause
 
-  /** Show lines that hold this, and that are of this level or above it. */
+  /** Shows only lines that match `find` and have at least this level. */
   filter(find, level) {
     if (find === this.#find && level === this.#level) return;
     this.#look(find, level);
@@ -148,14 +148,14 @@ export class LogStream extends EventTarget {
     return (!this.#level || line.level >= this.#level) && (!this.#matcher || this.#matcher.test(line.plain));
   }
 
-  /** Take nothing in, or go on where it was: the lines wait on their nodes. */
+  /** Pauses or resumes the stream. No lines are lost: they wait on their nodes. */
   pause(paused) {
     this.paused = paused;
     this.taken(0);
     this.#tell();
   }
 
-  // ---------------------------------------------------------------------------------- the past
+  // ---------------------------------------------------------------------------------- history
 
   async #begin(at) {
     const found = await this.#ask(at);
@@ -165,7 +165,7 @@ export class LogStream extends EventTarget {
     else this.#follow({ seconds: 10, tail: 10_000 });
   }
 
-  /** Load more of the past. */
+  /** Loads the next page of history. */
   async older() {
     if (this.loading || this.#before === null || this.#closed) return;
     const find = this.#text_to_find;
@@ -209,13 +209,13 @@ export class LogStream extends EventTarget {
     this.#become("past");
   }
 
-  // ---------------------------------------------------------------------------------- what comes
+  // ---------------------------------------------------------------------------------- live stream
 
-  /** The stream, from some seconds before the newest line on: what is there already is left out. */
+  /** Starts the live stream a few seconds before the newest loaded line, and skips duplicates. */
   #follow({ seconds, tail }) {
     const newest = this.lines.at(-1)?.time ?? 0;
     const since = newest ? newest / SECOND - seconds : 0;
-    const border = Math.floor((this.#before ?? 0) * SECOND); // what is older comes when somebody scrolls there
+    const border = Math.floor((this.#before ?? 0) * SECOND); // older lines are loaded when the user scrolls up
     const known = new Map();
     for (let i = this.lines.length - 1; i >= 0 && this.lines[i].time >= (since - 1) * SECOND; i--) count(known, this.lines[i], 1);
     const read = reader();
@@ -225,7 +225,7 @@ export class LogStream extends EventTarget {
       message: (message) => {
         this.#warn(message.warnings);
         const lines = read(message).filter((line) => line.time > border && !(known.size && count(known, line, -1)));
-        if (lines.length && lines[0].time > newest + 60 * SECOND) known.clear(); // those do not come any more
+        if (lines.length && lines[0].time > newest + 60 * SECOND) known.clear(); // no more duplicates can arrive
         this.#add(lines);
         this.late = message.rows.length >= FULL && this.lines.length ? Date.now() / 1000 - this.lines.at(-1).time / SECOND : 0;
         this.taken(1);
@@ -238,14 +238,14 @@ export class LogStream extends EventTarget {
     });
   }
 
-  /** The server sends more when it hears that a batch was taken in. */
+  /** Acknowledges batches, which lets the server send more. */
   taken(batches) {
     this.#owed += batches;
     if (this.held) return;
     for (; this.#owed > 0; this.#owed--) this.#socket?.send("{}");
   }
 
-  /** Lines of several nodes come a little out of order: each goes to its time's place. */
+  /** Inserts lines by time, because lines from different nodes arrive slightly out of order. */
   #add(fresh) {
     if (!fresh.length) return;
     for (const line of fresh) this.#text += line.text.length;
@@ -265,7 +265,7 @@ export class LogStream extends EventTarget {
     while (shown < this.shown.length && this.shown[shown].time < left) shown++;
     this.shown.splice(0, shown);
     this.lost += shown;
-    this.#before = (gone.at(-1).time + 0.8) / SECOND; // the server knows parts of microseconds
+    this.#before = (gone.at(-1).time + 0.8) / SECOND; // the server's times are finer than microseconds
     this.#sparse = null;
   }
 
@@ -284,7 +284,7 @@ export class LogStream extends EventTarget {
   }
 }
 
-/** Makes lines of one answer's or one stream's messages: `tasks` are told once, `rows` name their places. */
+/** Returns a decoder for one response or stream. Each task is sent once, and `rows` refer to it by index. */
 function reader() {
   const table = [];
   return ({ tasks, rows }) => {
@@ -295,7 +295,7 @@ function reader() {
   };
 }
 
-/** Change how often a line is in `known`; with -1, whether it was. */
+/** Adds `by` to a line's count in `known`. Returns whether the line was there before. */
 function count(known, line, by) {
   const key = `${line.task.id} ${line.time} ${line.text}`;
   const before = known.get(key) ?? 0;
@@ -304,7 +304,7 @@ function count(known, line, by) {
   return before > 0;
 }
 
-/** Put lines among others, both in order of time. Most belong at the end. */
+/** Merges `lines` into `into`. Both are in time order, and most new lines belong at the end. */
 export function merge(into, lines) {
   if (!lines.length) return;
   let from = into.length;

@@ -1,8 +1,8 @@
-// What a line of a log says: its colours, its level, and the fields of JSON. All of it stays text.
+// Parses a log line's colours, level and JSON fields. The result is never treated as HTML.
 
 const ESCAPES = /\x1b\[([0-9;:]*)([A-Za-z])|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)?|\x1b[ -/]*[0-~]|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/g;
 
-/** A line without colours and other signs for a terminal; of a line that was written over, what was last to be seen. */
+/** Returns a line without terminal escape sequences. Of an overwritten line, it returns the final text. */
 export function plain(text) {
   const last = text.includes("\r") ? text.slice(text.lastIndexOf("\r") + 1) : text;
   return /[\x00-\x1f\x7f]/.test(last) ? last.replace(ESCAPES, "") : last;
@@ -10,7 +10,7 @@ export function plain(text) {
 
 const NONE = { class: "", color: "", ground: "" };
 
-/** The line in pieces of one look: `{text, class, color, ground}`; colours that have no name are in the last two. */
+/** Splits a line into styled pieces: `{text, class, color, ground}`. The last two hold colours that have no class. */
 export function pieces(text) {
   const last = text.includes("\r") ? text.slice(text.lastIndexOf("\r") + 1) : text;
   if (!/[\x00-\x1f\x7f]/.test(last)) return [{ text: last, ...NONE }];
@@ -40,7 +40,7 @@ function shown({ on, color, ground }) {
 const STYLES = { 1: "bold", 2: "faint", 3: "italic", 4: "underline", 7: "turned", 9: "struck" };
 const ENDS = { 22: ["bold", "faint"], 23: ["italic"], 24: ["underline"], 27: ["turned"], 29: ["struck"] };
 
-/** The look after a sign of the terminal's (ECMA-48's SGR). */
+/** Applies an SGR escape sequence (ECMA-48) to a style. */
 function turned(before, codes) {
   const look = { on: new Set(before.on), color: before.color, ground: before.ground };
   for (let i = 0; i < codes.length; i++) {
@@ -62,7 +62,7 @@ function turned(before, codes) {
   return look;
 }
 
-/** A colour of 256 or of all, and how many numbers it took. */
+/** Returns a 256-colour or true-colour value, and the number of parameters that it used. */
 function named([kind, ...codes]) {
   if (kind === 2) return [hex(codes.slice(0, 3)), 4];
   if (kind !== 5) return ["", 1];
@@ -97,7 +97,7 @@ const SPELT = /(?:^|[\s[(|:"])(TRACE|DEBUG|DBG|INFO|INFORMATION|NOTICE|WARN|WARN
 const BRACKETED = /[[<](trace|debug|info|notice|warn|warning|error|err|crit|critical|alert|emerg|fatal)[\]>]/i;
 const LETTER = /^([IWEF])\d{4} \d\d:\d\d:\d\d/; // glog's and Kubernetes'
 
-/** The place in LEVELS, or -1 where the line does not say. `json` is what `fields` made of it. */
+/** Returns the index in LEVELS, or -1 if the line has no level. `json` is the result of `fields`. */
 export function level(text, json) {
   if (json) {
     const said = json.level ?? json.severity ?? json.lvl ?? json.levelname ?? json["log.level"] ?? json["@l"];
@@ -111,7 +111,7 @@ export function level(text, json) {
   return letter ? { I: 1, W: 2, E: 3, F: 3 }[letter[1]] : -1;
 }
 
-/** The object that a line is in JSON; null for all other lines. */
+/** Returns the line parsed as a JSON object; null if it is not one. */
 export function fields(text) {
   if (!text.startsWith("{") || !text.endsWith("}")) return null;
   try {
@@ -124,7 +124,7 @@ export function fields(text) {
 const MESSAGES = ["message", "msg", "@m", "event", "text"];
 const KNOWN = new Set(["level", "severity", "lvl", "levelname", "log.level", "@l", "time", "timestamp", "ts", "@timestamp", "@t"]);
 
-/** A JSON line as people read it: `[message, [name, value], ...]`, without the level and the time, which stand before it. */
+/** Returns `[message, [name, value], ...]` for a JSON line, without the level and time, which have their own columns. */
 export function readable(json) {
   const key = MESSAGES.find((each) => typeof json[each] === "string");
   const rest = Object.entries(json).filter(([name]) => name !== key && !KNOWN.has(name));

@@ -1,4 +1,4 @@
-// The frame of the page: who looks, the menu, the keys, and what is said when the cluster cannot be seen.
+// The web UI's frame: sign-in, header, menu, keyboard shortcuts and the connection warning.
 
 import { ask } from "./api.js";
 import { cluster } from "./cluster.js";
@@ -15,7 +15,7 @@ const RENEW = 120_000; // milliseconds between two renewals of the session
 
 let path = "/";
 
-// ------------------------------------------------------------------------------------ coming in
+// ------------------------------------------------------------------------------------ signing in
 
 async function begin() {
   const token = new URLSearchParams(location.hash.slice(1)).get("token");
@@ -23,7 +23,7 @@ async function begin() {
     history.replaceState(null, "", location.pathname + location.search);
     try {
       await ask("POST", "/api/session", { token });
-      cluster.start(); // which takes longer than to ask who has come
+      cluster.start(); // start early: this takes longer than fetching the session
     } catch (error) {
       if (error.status) return outside(error.message);
     }
@@ -40,7 +40,7 @@ async function begin() {
   await start();
 }
 
-/** For who is not signed in. */
+/** Shows the sign-in page. */
 function outside(reason, auth = "token") {
   cluster.stop();
   document.body.classList.remove("in");
@@ -144,7 +144,7 @@ function turn() {
   frame();
 }
 
-// ------------------------------------------------------------------------------------ news and keys
+// ------------------------------------------------------------------------------------ events and shortcuts
 
 addEventListener("route", (event) => {
   path = event.detail.view.path;
@@ -164,7 +164,7 @@ cluster.addEventListener("change", (event) => {
   lost();
 });
 
-/** A connection that is back at once is not worth a word. */
+/** Shows the connection warning, unless the connection comes back quickly. */
 function lost() {
   const told = lostSince && Date.now() - lostSince >= BLINK;
   render(document.getElementById("lost"), told ? [icon("warn"), h("p", {}, h("strong", {}, "This view may be out of date. "), cluster.lost)] : []);

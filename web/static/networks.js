@@ -1,4 +1,4 @@
-// Networks, and who is on them.
+// The Networks view: networks and their attached tasks.
 
 import { act, posting } from "./api.js";
 import { byName, cluster, nameOf } from "./cluster.js";
@@ -13,7 +13,7 @@ import { View } from "./view.js";
 const encrypted = (network) => !["false", "0", undefined].includes((network.spec.driver?.options ?? {}).encrypted?.toLowerCase());
 const kindOf = (network) => [network.spec.driver?.name ?? "overlay", network.spec.ingress && "ingress", network.spec.internal && "internal", encrypted(network) && "encrypted", network.spec.attachable && "attachable"].filter(Boolean).join(", ");
 
-/** `{task, address}` of all that are on it now. */
+/** Returns `{task, address}` for each attached task. */
 function members(network) {
   return cluster
     .all("task")

@@ -1,4 +1,4 @@
-// The machines of the cluster, and how further ones join.
+// The Nodes view, and the dialog for adding a node.
 
 import { act, ask } from "./api.js";
 import { chart } from "./chart.js";
@@ -39,7 +39,7 @@ customElements.define(
       this.#stop?.();
     }
 
-    /** The figures, with the last hour of one node where that is shown. */
+    /** Streams usage, including the last hour of the node that is shown. */
     #follow(hours) {
       if (this.#following === hours.join()) return;
       this.#stop?.();
@@ -57,7 +57,7 @@ customElements.define(
       return this.#one(node);
     }
 
-    // -------------------------------------------------------------------------------- all
+    // -------------------------------------------------------------------------------- the list
 
     #all() {
       const nodes = cluster.all("node");
@@ -94,7 +94,7 @@ customElements.define(
       );
     }
 
-    // -------------------------------------------------------------------------------- one
+    // -------------------------------------------------------------------------------- one node
 
     #one(node) {
       const about = node.description ?? {};
@@ -169,7 +169,7 @@ customElements.define(
       ];
     }
 
-    /** Their keys keep a click on the button that it was meant for, while others come and go beside it. */
+    /** The keys keep each button's element stable, so that a click is not lost when other buttons appear or disappear. */
     #actions(node) {
       const name = nameOf(node);
       const path = `/api/nodes/${node.id}`;

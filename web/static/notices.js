@@ -1,4 +1,4 @@
-// What the page tells people who did something, and what it asks them before.
+// Notifications, confirmations and form dialogs.
 
 import { h, render } from "./dom.js";
 
@@ -36,12 +36,12 @@ function draw() {
   );
 }
 
-/** It worked; the words go by themselves. */
+/** Shows a success message, which disappears by itself. */
 export function say(text) {
   show("good", text);
 }
 
-/** It did not: the reason stays until it is closed. */
+/** Shows an error until it is closed or the user leaves the view. */
 export function fail(text) {
   show("bad", text);
 }
@@ -51,7 +51,7 @@ export function dismissErrors() {
   for (const notice of shown.filter((each) => each.kind === "bad")) dismiss(notice);
 }
 
-/** A dialog with whatever is in it. `close(value)` ends it; the promise has the value, undefined after Escape. */
+/** Shows a dialog. The promise resolves to the value passed to `close(value)`, or to undefined after Escape. */
 export function dialog(title, content, { wide = false } = {}) {
   return new Promise((resolve) => {
     const box = document.createElement("dialog");
@@ -76,7 +76,7 @@ export function dialog(title, content, { wide = false } = {}) {
   });
 }
 
-/** Whether it is to be done: `await confirm("Remove shop_web?", {text: "...", yes: "Remove", danger: true})`. */
+/** Asks for confirmation: `await confirm("Remove shop_web?", {text: "...", yes: "Remove", danger: true})`. */
 export async function confirm(question, { text = "", warnings = [], yes = "Yes", danger = false } = {}) {
   return Boolean(
     await dialog(question, (close) => [

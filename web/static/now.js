@@ -1,4 +1,4 @@
-// What runs where, and what does not, and why.
+// The Overview: current problems, and each node with its tasks.
 
 import { cluster, nameOf } from "./cluster.js";
 import { cached, h } from "./dom.js";
@@ -8,14 +8,14 @@ import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural,
 import { go } from "./router.js";
 import { View } from "./view.js";
 
-const NAMED = 14; // tasks on a node, on average, up to which each tile bears its name
-const CARD = { width: 190, height: 60, gap: 8 }; // pixels that a node takes at least where tiles bear no names, without them
-const TILE = 16; // pixels from one such tile to the next
-const STEP = 10; // nodes whose tasks are drawn at once where they are out of sight
+const NAMED = 14; // tiles show names up to this average number of tasks per node
+const CARD = { width: 190, height: 60, gap: 8 }; // the minimum size of a node's card without its tiles, in pixels, when tiles are small
+const TILE = 16; // the pitch of small tiles, in pixels
+const STEP = 10; // the number of off-screen nodes whose tasks are drawn per step
 
 const order = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
-/** How many nodes fit in the window, with so many nameless tiles on each. */
+/** Returns how many nodes fit in the window, each with this many small tiles. */
 function inSight(width, tiles) {
   const columns = Math.max(1, Math.floor((width + CARD.gap) / (CARD.width + CARD.gap)));
   const rows = Math.ceil(tiles / Math.floor((width / columns - 3 * CARD.gap) / TILE));
@@ -27,7 +27,7 @@ customElements.define(
   class extends View {
     watches = ["node", "service", "task", "said", "connection", "usage"];
     #marked = "";
-    #drawn = 0; // nodes whose tasks are there: those in sight first, the others when there is time
+    #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 
     opened() {
       this.closed = follow();
@@ -37,7 +37,7 @@ customElements.define(
       this.addEventListener("keydown", (event) => this.#walk(event));
     }
 
-    /** Show where else the service runs. */
+    /** Highlights all tasks of a service. */
     #mark(service) {
       if (service === this.#marked) return;
       this.#marked = service;
@@ -46,7 +46,7 @@ customElements.define(
       this.classList.toggle("marking", Boolean(service));
     }
 
-    /** Arrows go from tile to tile; Tab goes from node to node. */
+    /** Arrow keys move between tiles; Tab moves between nodes. */
     #walk(event) {
       const tile = event.target.closest?.(".tile");
       const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
@@ -81,7 +81,7 @@ customElements.define(
       ];
     }
 
-    /** How many nodes get their tasks now. */
+    /** Returns the number of nodes to draw with tasks now, and schedules the next step. */
     #draws(all, tasks) {
       this.#drawn ||= inSight(this.clientWidth, tasks / all);
       const now = this.#drawn;

@@ -1,4 +1,4 @@
-// What several views say of the cluster, in the same words and colours.
+// Labels, colours and small components that several views share.
 
 import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -14,12 +14,12 @@ const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "remove", "
 
 export const stateOf = (task) => task.status?.state ?? "new";
 export const wantedOf = (task) => task.desired_state ?? "running";
-/** Whether it runs, or may come to it. */
+/** Whether the task is running or may still start. */
 export const alive = (task) => !ENDED.has(stateOf(task));
-/** Whether nothing has been said against it. */
+/** Whether the task has not been told to stop. */
 export const wanted = (task) => ["running", "ready", "complete"].includes(wantedOf(task));
 
-/** `{tone, word, why}`: a colour, a word for it, and a reason where there is one. */
+/** Returns a task's `{tone, word, why}`: its colour, its label, and the reason if there is one. */
 export function conditionOf(task) {
   const state = stateOf(task);
   const status = task.status ?? {};
@@ -86,7 +86,7 @@ const UPDATES = {
   rollback_started: "Rolling back",
   rollback_paused: "Rollback paused",
 };
-/** An update that goes on: `{word, message, done, total, tone}`; null without one. */
+/** Returns `{word, message, done, total, tone}` for a running or paused update; otherwise null. */
 export function updateOf(service) {
   const status = service.update_status;
   if (!status || !(status.state in UPDATES)) return null;
@@ -112,7 +112,7 @@ export function imageOf(service) {
   return { name, digest, written: service.spec.labels?.[IMAGE] ?? name };
 }
 
-// ------------------------------------------------------------------------------------ words
+// ------------------------------------------------------------------------------------ formatting and components
 
 export function badge({ tone, word }, more = "") {
   return h("span", { class: `badge ${tone} ${more}` }, word);
@@ -163,10 +163,10 @@ export function size(bytes) {
 }
 
 export const cores = (nano) => `${+(nano / 1e9).toFixed(2)} ${nano === 1e9 ? "core" : "cores"}`;
-/** `2,000 tasks`. Not by toLocaleString, whose tables take the browser longer than all else in the first view. */
+/** Formats a count, as in `2,000 tasks`. It avoids toLocaleString, whose locale data is slow to load. */
 export const plural = (count, one, many = `${one}s`) => `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
 
-/** How much of something is used: a bar with a word. `of` may be 0: unknown. */
+/** A labelled usage bar. `of` is 0 if the capacity is unknown. */
 export function meter(label, used, of, text) {
   const share = of ? Math.min(1, used / of) : 0;
   const tone = share > 0.9 ? "bad" : share > 0.75 ? "busy" : "good";
@@ -245,7 +245,7 @@ export function nodeLink(id) {
   return node ? h("a", { href: linkTo.node(node) }, nameOf(node)) : h("span", { class: "muted" }, id ? hostOf(id) : "not assigned");
 }
 
-/** Rows of names and what they stand for; what is empty is left out. */
+/** A list of names and values. Rows with an empty value are left out. */
 export function facts(rows) {
   return h(
     "dl",

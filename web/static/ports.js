@@ -1,4 +1,4 @@
-// Where a service is reached: its published ports on a node that answers, and its domains.
+// Links to a service's published ports.
 
 import { cluster } from "./cluster.js";
 import { h } from "./dom.js";
@@ -6,7 +6,7 @@ import { stateOfNode } from "./parts.js";
 
 const SECURE = new Set([443, 8443, 9443]);
 
-/** Addresses of nodes that people can open: the first one that is ready. */
+/** Returns the address of the first ready node. */
 function address() {
   const node = cluster.all("node").find((each) => stateOfNode(each) === "ready" && each.status.addr);
   const found = node?.status.addr ?? location.hostname;

@@ -1,4 +1,4 @@
-// Addresses: each view has one, and whatever it shows is in it, so that a link leads a colleague to the same sight.
+// Maps URLs to views. A view keeps its state in the URL, so links can be shared.
 
 import { h, render } from "./dom.js";
 import { dismissErrors, fail } from "./notices.js";
@@ -18,14 +18,14 @@ function found(address) {
   return { view, route: { path, parts, query: address.searchParams } };
 }
 
-/** Go to an address of the page. `replace`: the way back does not lead here. */
+/** Navigates to a URL. With `replace`, the current history entry is replaced. */
 export function go(address, { replace = false } = {}) {
   const url = new URL(address, location.href);
   if (url.href !== location.href) history[replace ? "replaceState" : "pushState"](null, "", url);
   return show();
 }
 
-/** Show what the address says. */
+/** Shows the view for the current URL. */
 export async function show() {
   const main = document.getElementById("main");
   const next = found(new URL(location.href));
@@ -46,7 +46,7 @@ export async function show() {
     return;
   }
   const now = found(new URL(location.href));
-  if (now?.view !== next.view) return; // somebody went on meanwhile
+  if (now?.view !== next.view) return; // the user has navigated elsewhere meanwhile
   const element = document.createElement(next.view.tag);
   element.route = now.route;
   current = { view: next.view, element };
@@ -64,8 +64,7 @@ function refuse(heading, text) {
   title(heading);
 }
 
-/** Browsers break off requests whenever an interface of their machine changes, as those of a node do all the time; and
- * some remember that a module could not be had. */
+/** Imports a module, with one retry under a new URL. Browsers abort requests when a network interface changes, which is frequent on a node, and some cache the failure. */
 async function load(module) {
   try {
     await import(module);
@@ -75,7 +74,7 @@ async function load(module) {
   }
 }
 
-/** What the window is called: a view that shows one thing names it. */
+/** Sets the window's title. */
 export function title(text) {
   document.title = `${text} · pyswarm`;
 }

@@ -1,4 +1,4 @@
-// Secrets and configs: who has them. What a secret holds is told to nobody, not even to this page.
+// The view of secrets and configs. The server never sends a secret's content.
 
 import { act, posting } from "./api.js";
 import { cluster } from "./cluster.js";

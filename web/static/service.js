@@ -1,4 +1,4 @@
-// One service: how it is, what it is made of, and what can be done.
+// The view of one service: its status, configuration and actions.
 
 import { remove, restart, rollBack, scale, start, stop, updateImage } from "./actions.js";
 import { chart } from "./chart.js";
@@ -68,7 +68,7 @@ customElements.define(
       );
     }
 
-    /** An update, step by step: each slot, and whether it has the new version. */
+    /** Shows an update's progress, with one step per slot. */
     #update(service) {
       const update = updateOf(service);
       if (!update) return null;

@@ -1,4 +1,4 @@
-// A shell in a container, wherever it runs.
+// The Shell view: a terminal in a container on any node.
 
 import { byName, cluster, hostOf, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -9,7 +9,7 @@ customElements.define(
   "view-shell",
   class extends View {
     watches = ["task", "node"];
-    #count = 0; // shells that were opened here: each has a frame of its own
+    #count = 0; // counts the opened shells, so that each gets a new iframe
     #said = "";
     #over = false;
     #connected = false;
@@ -46,7 +46,7 @@ customElements.define(
       this.update();
     }
 
-    /** All that run now, and the one that is open even if it does not any more. */
+    /** Returns the running tasks, and the open one even if it has stopped. */
     #tasks(open) {
       return cluster
         .all("task")

@@ -1,9 +1,9 @@
-// Where people sign in, on the page that managers serve.
+// The sign-in form of the web UI that managers serve.
 
 import { ask } from "./api.js";
 import { h } from "./dom.js";
 
-/** The form; `reason` says why it is shown, `entered` goes on when the managers know who it is. */
+/** Returns the form. `reason` explains why it is shown; `entered` is called after a successful sign-in. */
 export function signIn(reason, entered) {
   async function submit(event) {
     event.preventDefault();

@@ -1,4 +1,4 @@
-// Stacks and their services; one stack with what waits for what.
+// The Stacks view: all stacks with their services, or one stack with its dependencies.
 
 import { remove, removeStack, restart, scale } from "./actions.js";
 import { cluster } from "./cluster.js";

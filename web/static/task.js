@@ -1,4 +1,4 @@
-// One task: where it is, how it got there, and those that had its slot before it.
+// The view of one task: its node, its history, and the other tasks of its slot.
 
 import { ask } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
@@ -16,7 +16,7 @@ customElements.define(
   class extends View {
     watches = ["task", "node", "service", "network"];
     ticks = true;
-    #whole = null; // with all times and addresses
+    #whole = null; // the full task, with all times and addresses
     #version = -1;
 
     #ask(task) {

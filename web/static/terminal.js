@@ -1,4 +1,4 @@
-// What is in a shell's frame: the terminal, and the stream between it and the container.
+// The content of a shell's iframe: the terminal and its stream to the container.
 
 import { socket } from "./api.js";
 import { plain } from "./logtext.js";
@@ -33,7 +33,7 @@ function typed(data) {
   stream.send(bytes.encode(data));
 }
 
-/** Keys that are not the shell's: what is marked can be copied, and there is a way out for who has no mouse. */
+/** Handles the keys that do not go to the shell: Ctrl+C copies a selection, and Shift+Escape leaves the terminal. */
 function isForShell(event) {
   if (event.type !== "keydown") return true;
   if (event.key === "Escape" && event.shiftKey) {
@@ -49,7 +49,7 @@ function isForShell(event) {
   return true;
 }
 
-/** Where the library is missing: what the shell says as text, and a line at a time to type. */
+/** A line-based terminal, used when xterm.js is missing. */
 function simple() {
   const output = document.createElement("pre");
   const input = document.createElement("input");

@@ -1,9 +1,9 @@
-// Runs before anything is drawn: dark or light, as chosen here before, or as the system has it.
+// Sets the dark or light theme before anything is drawn: the user's last choice, or else the system's.
 
 const system = matchMedia("(prefers-color-scheme: dark)");
 const apply = () => (document.documentElement.dataset.theme = localStorage.getItem("theme") ?? (system.matches ? "dark" : "light"));
 apply();
-// Browsers break off requests when an interface of their machine changes, as those of a node do all the time.
+// Browsers abort requests when a network interface changes, which is frequent on a node.
 addEventListener(
   "error",
   ({ target }) => {

@@ -1,4 +1,4 @@
-// People: who may use the cluster, and what they may. For administrators.
+// The Users view, for administrators.
 
 import { act, ask, posting } from "./api.js";
 import { h } from "./dom.js";

@@ -1,13 +1,13 @@
-// What views are made of: an element that draws itself anew, once a frame at most, when what it watches has changed.
+// The base class of views. A view redraws, at most once per frame, when data that it watches changes.
 
 import { cluster } from "./cluster.js";
 import { render } from "./dom.js";
 
 export class View extends HTMLElement {
-  /** Kinds of objects that make it draw anew; "said" and "connection" are kinds, too. */
+  /** The kinds of objects that trigger a redraw. "said" (status), "usage" and "connection" count as kinds. */
   watches = [];
   route = { path: "", parts: [], query: new URLSearchParams() };
-  /** Whether it tells of time that goes by, and draws itself anew for that. */
+  /** Whether it shows relative times, and must redraw periodically. */
   ticks = false;
   #clock = 0;
   #frame = 0;
@@ -30,13 +30,13 @@ export class View extends HTMLElement {
     this.closed?.();
   }
 
-  /** The address changed within this view. */
+  /** Called when the URL changes within this view. */
   routeChanged(route) {
     this.route = route;
     this.update();
   }
 
-  /** Draw soon. */
+  /** Schedules a redraw. */
   update() {
     this.#frame ||= requestAnimationFrame(() => {
       this.#frame = 0;
@@ -48,7 +48,7 @@ export class View extends HTMLElement {
     if (this.isConnected) render(this, this.render());
   }
 
-  /** What is to be seen, of `h`. */
+  /** Returns the view's content, built with `h`. */
   render() {
     return [];
   }

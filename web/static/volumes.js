@@ -1,4 +1,4 @@
-// Volumes: on which node their data are, how large they are, and who has them.
+// The Volumes view: each volume's node, size and services.
 
 import { act, ask, posting } from "./api.js";
 import { cluster, nameOf } from "./cluster.js";
@@ -28,7 +28,7 @@ customElements.define(
   class extends View {
     watches = ["volume", "service", "node", "said"];
     ticks = true;
-    #copies = null; // as the nodes told when it was opened
+    #copies = null; // the copies that the nodes last reported
     #asked = "";
 
     #ask() {

@@ -2,7 +2,7 @@
 // functions that the component calls, so Vue itself is not needed. That is not a public API, so pyproject.toml pins the
 // package's exact version: run the web UI's shell tests before you change it.
 
-/** The terminal in `place`: `{write(bytes, done), fit(), focus(), ...}`. `on` has a function for each event. */
+/** Creates a terminal in `place` and returns `{write(bytes, done), fit(), focus(), ...}`. `on` has the event handlers. */
 export async function terminal(place, options, on) {
   const mounted = [];
   window.Vue = { ref: (value) => ({ value }), watch() {}, onBeforeUnmount() {}, onMounted: (work) => mounted.push(work) };
