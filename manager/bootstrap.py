@@ -1,8 +1,7 @@
-"""The first manager of a new cluster: its CA, its certificate, its sealing key, and the first records.
+"""Sets up the first manager of a new cluster: its CA, certificate, store encryption key and initial records.
 
-`prepare` runs in `pyswarm init`, before any daemon; it leaves the records in a file, sealed as they will be in the
-store, which the manager writes there once etcd answers (`first_records`).
-"""
+`prepare` runs in `pyswarm init`, before any daemon. It writes the records to an encrypted file, and the manager copies
+them to the store once etcd is up (`first_records`)."""
 
 from __future__ import annotations
 
@@ -35,13 +34,13 @@ from pyswarm.transport import pki, wire
 
 RECORDS = Path("manager/bootstrap.sealed")
 NEW_ROOT = Path("manager/new-root.pem")
-"""Below the run directory: a root, with its key, on its way to the store."""
+"""Below the run directory: a new root CA and its key, waiting to be written to the store."""
 
 
 def prepare(
     config: NodeConfig, spec: ClusterSpec, node_spec: NodeSpec, clock: Clock, ids: IdSource
 ) -> Cluster:
-    """Write everything that the first manager starts from below `config.state`; returns the cluster."""
+    """Write the first manager's initial files below `config.state`, and return the cluster record."""
     _make_directories(config)
     sealer = Sealer.create(config.state / SEAL_KEY)
     authority = Authority(sealer, clock)
@@ -55,13 +54,13 @@ def prepare(
 
 
 def prepare_restored(config: NodeConfig, backup: Backup, node_spec: NodeSpec, clock: Clock) -> None:
-    """Write everything that the first manager of a cluster from a backup starts from. The nodes that were managers
-    are workers from now on: their copies of the state are not this cluster's any more. Raises Invalid for a backup
-    without a cluster or its keys."""
+    """Write the initial files for the first manager of a cluster restored from a backup. The previous managers become
+    workers, because their copies of the state no longer belong to this cluster. Raises Invalid if the backup lacks the
+    cluster record or its keys."""
     state, now = config.state, clock.now()
     cluster = next((o for o in backup.objects if isinstance(o, Cluster)), None)
     if cluster is None or not backup.seal_keys:
-        raise Invalid("the backup lacks the cluster's record, or the keys to its secrets: use a complete one")
+        raise Invalid("the backup lacks the cluster record or the keys to its secrets: use a complete backup")
     _make_directories(config)
     sealer = Sealer(*backup.seal_keys)
     sealer.save(state / SEAL_KEY)
@@ -88,7 +87,7 @@ def _make_directories(config: NodeConfig) -> None:
 def _leave_for_start(
     config: NodeConfig, cluster: Cluster, pair: pki.KeyPair, records: list[Object], sealer: Sealer
 ) -> None:
-    """The node's identity, the first records, and last the settings that make it a node."""
+    """Write the node's identity, the initial records, and finally the node configuration that activates them."""
     write_private(config.certs / "ca.pem", cluster.root_ca.cert.encode())
     write_private(config.certs / "node.pem", pair.cert)
     write_private(config.certs / "node.key", pair.key)
@@ -112,7 +111,7 @@ def _first_node(config: NodeConfig, spec: NodeSpec, now: float) -> Node:
 
 
 def _networks(ids: IdSource, now: float) -> list[Object]:
-    """The networks that every cluster has: the routing mesh's, and the one of services that name none."""
+    """Return the built-in networks: ingress, and the default network for services that specify none."""
     meta = Meta(created_at=now, updated_at=now)
     default = NetworkSpec(name="bridge", attachable=True, driver=Driver(name="overlay"))
     return [
@@ -125,9 +124,9 @@ def _networks(ids: IdSource, now: float) -> list[Object]:
 
 
 def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
-    """Give this manager a certificate of a new root where nobody believes its own any more: the root has ended, or may
-    not sign, or the certificate has ended. The manager writes the root to the store when it starts alone (`take_root`);
-    until then its key is on the tmpfs. Raises Fatal when the node's key is locked."""
+    """Create a new root CA and a certificate for this manager if its current one is no longer trusted: the root has
+    expired or cannot sign, or the certificate has expired. The root's key stays on the tmpfs until the manager starts
+    alone and writes it to the store (`take_root`). Raises Fatal if the node's key is locked."""
     begun = config.state / nodeconfig.FORCE_NEW_CLUSTER
     own = pki.KeyPair(config.cert("node.pem"), config.cert("node.key"))
     if not begun.exists() and not tls_check.refusal(own, config.cert("ca.pem")):
@@ -143,8 +142,8 @@ def replace_lost_root(config: NodeConfig, clock: Clock) -> bool:
 
 
 async def take_root(config: NodeConfig, store: Records, sealer: Sealer, clock: Clock) -> None:
-    """Write the root of `replace_lost_root` to the store, if there is one. The certificates of all other nodes are
-    void: they join anew."""
+    """Write the root from `replace_lost_root` to the store, if there is one. This invalidates the certificates of all
+    other nodes, which must join again."""
     try:
         text = (config.run / NEW_ROOT).read_bytes()
     except FileNotFoundError:
@@ -165,12 +164,12 @@ async def take_root(config: NodeConfig, store: Records, sealer: Sealer, clock: C
 
 
 def is_first(state: Path) -> bool:
-    """Whether this manager is to write the cluster's first records."""
+    """Return whether this manager still has to write the cluster's initial records."""
     return (state / RECORDS).exists()
 
 
 def first_records(state: Path, sealer: Sealer) -> list[Object]:
-    """What `prepare` left to be written to the store; [] when it was written already."""
+    """Return the records that `prepare` left for the store, or [] if they were already written."""
     if not is_first(state):
         return []
     rows = json.loads(sealer.open((state / RECORDS).read_bytes()))
@@ -178,5 +177,5 @@ def first_records(state: Path, sealer: Sealer) -> list[Object]:
 
 
 def records_written(state: Path) -> None:
-    """The records are in the store: forget the file."""
+    """Delete the file of initial records once they are in the store."""
     (state / RECORDS).unlink(missing_ok=True)

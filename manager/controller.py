@@ -1,16 +1,13 @@
-"""THE loop: takes requests and what came due, lets every reconciler plan, commits it all as one transaction.
+"""The leader's control loop: it stages requests, runs the reconcilers, and commits the result as one transaction.
 
-The leader's controller is the only writer. Requests of users, status reports of agents and timers are all
-work of the same kind: a *mutation* is staged on the state, the reconcilers then plan on top of it, each
-seeing what the former ones staged, until none has anything left to say; the whole round is one fenced
-compare-and-set transaction. So a new service is created, given addresses and placed in one write to Raft,
-and forty status reports that arrive while one write is on its way share the next one.
+The leader's controller is the only writer. User requests, agent status reports and timers are all handled the same way.
+A *mutation* is staged on the state, and the reconcilers then plan on top of it, each seeing the earlier ones' changes,
+until none has more to do. The whole *round* is one fenced compare-and-set transaction. A new service is therefore
+created, allocated and scheduled in one Raft write, and all status reports that arrive during one write share the next.
 
-A round that could not be committed is rolled back as if it had not been, and its requests are told. When
-the outcome is unknown (a time-out), the state is read again from the store before anything else is decided
-or answered. A round that is too large for one transaction is committed in several, the requests' own changes
-whole in the first.
-"""
+If a round cannot be committed, it is rolled back and its requests fail. If the outcome is unknown (a timeout), the
+state is reloaded from the store before anything else is decided or answered. A round that is too large for one
+transaction is split, with all of the requests' own changes in the first part."""
 
 from __future__ import annotations
 
@@ -35,28 +32,28 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 MAX_CHANGES = 2_000
-"""Objects in one transaction; a larger round is committed in this many at a time, requests first."""
-LOST_MEANWHILE = "this manager lost the lead while the write was on its way: look whether it happened"
+"""The most objects per transaction. A larger round is committed in parts of this size, requests first."""
+LOST_MEANWHILE = "this manager lost leadership while the write was in progress: check whether it was applied"
 SHORT_ROUND, LONGEST_BREATH = 0.005, 0.2
-"""Seconds: a round that kept the process busy for longer than the first is followed by a pause as long as itself,
-but no longer than the second. Heartbeats, the lease on the lead and everybody's streams share the process, and
-what arrives meanwhile shares the next round."""
+"""Seconds. A round that blocks the process for longer than the first value is followed by a pause of the same length,
+up to the second value. This leaves time for heartbeats, the leader's lease and client streams, and lets new requests
+share the next round."""
 RELOAD_PAUSE = 0.2
-"""Seconds between attempts to reach a store that does not answer."""
+"""Seconds between attempts to reach an unresponsive store."""
 UNSETTLED_PAUSE = 0.1
-"""Seconds before the next round when the reconcilers did not come to rest in the last one."""
+"""Seconds before the next round if the reconcilers did not converge in the last one."""
 LONGEST_WAIT = 10.0
-"""Seconds without a look at the clock, which may have been set."""
+"""The longest sleep in seconds, so that changes of the system clock are noticed."""
 STANDSTILL = 1.0
-"""Seconds, at most, by which a clock that was set back is made up for by waiting until it has caught up."""
+"""The largest backward clock step, in seconds, that is handled by waiting for the clock to catch up."""
 MAX_ATTEMPTS = 5
-"""How often a request is tried that the store finds stale, before its sender is told."""
+"""How many times a request is tried after a stale write before it fails."""
 
 
 Mutation = Callable[[Transaction], T]
 Observer = Callable[[int, Sequence[Changed]], None]
-"""Told of every commit, while the state shows just what is committed: the revision and what it changed, with
-final versions. Must not block."""
+"""Called after every commit with the revision and its changes, at their final versions. The state then shows exactly
+what is committed. Must not block."""
 
 
 @dataclass(slots=True)
@@ -68,7 +65,7 @@ class _Request(Generic[T]):
 
 
 class Controller:
-    """The leader's loop over one store. `run` ends with Deposed, or when it is cancelled."""
+    """The leader's control loop for one store. `run` exits with Deposed, or when it is cancelled."""
 
     def __init__(
         self,
@@ -82,9 +79,9 @@ class Controller:
         one_member: Callable[[], bool] = bool,
         publish: Callable[[int], None] = lambda revision: None,
     ) -> None:
-        """`confirm` makes sure that the fence holds still (`Leadership.confirm`). `set_forward` changes what has to
-        last for a while, when the clock has left out so many seconds of it. `publish` is told the revision for which
-        `read_latest` answers from memory alone, and 0 while it does not."""
+        """`confirm` verifies that the fence still holds (`Leadership.confirm`). `set_forward` extends pending waits
+        after the clock jumped forward by some seconds. `publish` receives the revision for which `read_latest` can
+        answer from memory, or 0 while it cannot."""
         self._store = store
         self.state = state
         self._clock = clock
@@ -98,31 +95,31 @@ class Controller:
         self._wakeup = asyncio.Event()
         self._observers: list[Observer] = []
         self._settled = asyncio.Event()
-        """Set, and replaced, when questions that were held back may be answered."""
+        """Set, and then replaced, when waiting reads may proceed."""
         self._in_round = False
         self._closed = False
         self._reload_needed = True
         self._singly = 0
-        """Rounds to come that take one request each, since several together were too large."""
+        """The number of upcoming rounds that take one request each, because a batch was too large."""
         self._stale_in_a_row = 0
         self._busy = 0.0
-        """Seconds for which the present round has let nothing else happen in this process."""
+        """Seconds for which the current round has blocked the event loop."""
         self._set_forward = set_forward
         self._latest, self._looked = 0.0, 0.0
-        """The time of the last round, by the clock that people set and by the one that nobody does."""
+        """The time of the last round, on the wall clock and on the monotonic clock."""
         self._left_out = 0.0
-        """Seconds by which the clock was set forward since a round was committed."""
+        """Seconds by which the clock has jumped forward since the last committed round."""
         self._written: dict[tuple[Kind, str], Object] = {}
-        """What the present round has committed so far."""
+        """What the current round has committed so far."""
         self._asked_by: dict[tuple[Kind, str], str] = {}
-        """Who asked for the changes of the present round."""
+        """The user who requested each change of the current round."""
         self.loaded = asyncio.Event()
         """Set once the state was read from the store for the first time."""
 
     async def read(self, question: Callable[[View], T]) -> T:
-        """The answer of `question` to what is committed. While a round waits for its commit the view shows
-        more than that, and after a commit of unknown outcome perhaps less: so the question waits until that
-        is settled. Raises Deposed once this manager does not lead any more."""
+        """Return `question` applied to the committed state. The call waits while a round is uncommitted or a commit's
+        outcome is unknown, because the view then differs from the store. Raises Deposed once this manager is no longer
+        the leader."""
         while (self._in_round or self._reload_needed) and not self._closed:
             await self._settled.wait()
         if self._closed:
@@ -130,15 +127,15 @@ class Controller:
         return question(self.state.view)
 
     async def read_latest(self, question: Callable[[View], T]) -> T:
-        """As `read`, and linearizable: no other manager had the lead when this was asked, and has written what is not
-        known here. A manager that was held up past its lease does not answer from memory. Raises Unavailable."""
+        """Like `read`, but linearizable: it also confirms that this manager was still the leader, so a manager that
+        stalled past its lease does not return stale data. Raises Unavailable."""
         answer, alone = await self.read(lambda view: (question(view), self._alone()))
         if self._confirm is not None and not alone:
             await self._confirm()
         return answer
 
     async def until(self, condition: Callable[[View], bool]) -> None:
-        """Wait for what is committed to meet `condition`, which is asked after each round. Raises Deposed."""
+        """Wait until the committed state meets `condition`, which is checked after each round. Raises Deposed."""
         while not await self.read(condition):
             await self._settled.wait()
 
@@ -152,9 +149,9 @@ class Controller:
         self._observers.remove(observer)
 
     async def submit(self, mutation: Mutation[T]) -> T:
-        """Run `mutation` in the next round; returns its result once the round is committed, or raises
-        what the mutation or the commit raised, Deposed once this manager does not lead any more. A mutation may run
-        again when its round failed."""
+        """Run `mutation` in the next round, and return its result once the round is committed. Raises the error of the
+        mutation or the commit, or Deposed once this manager is no longer the leader. A mutation may be run again if its
+        round fails."""
         if self._closed:
             raise Deposed(NOT_LEADING)
         request: _Request[T] = _Request(mutation, asyncio.get_running_loop().create_future())
@@ -184,7 +181,7 @@ class Controller:
                 _fail(request, Deposed(NOT_LEADING))
 
     async def _exclusively(self, work: Coroutine[None, None, None]) -> None:
-        """Hold questions back while `work` has uncommitted changes on the state."""
+        """Block reads while `work` has uncommitted changes on the state."""
         self._in_round = True
         self._publish(0)
         try:
@@ -206,7 +203,7 @@ class Controller:
         self._wakeup.clear()
 
     async def _reload(self) -> None:
-        """Read everything again; tells the observers the difference to what they knew."""
+        """Reload the whole state from the store, and notify the observers of the differences."""
         known = {(kind_of(o), o.id): o for o in self.state.view.objects()}
         if self._stale_in_a_row > 1:
             await asyncio.sleep(RELOAD_PAUSE)
@@ -215,7 +212,7 @@ class Controller:
                 listing = await self._store.list()
                 break
             except Unavailable as error:
-                log.warning("the store does not answer: %s", error)
+                log.warning("the store is unavailable: %s", error)
                 await asyncio.sleep(RELOAD_PAUSE)
         self.state.load(listing.objects, listing.revision)
         self._planner.everything()
@@ -224,7 +221,7 @@ class Controller:
         changes = [Changed(known.get(key), obj) for key, obj in new.items() if known.get(key) != obj]
         changes += [Changed(obj, None) for key, obj in known.items() if key not in new]
         if changes:
-            self._tell(listing.revision, changes)
+            self._notify_observers(listing.revision, changes)
         self.loaded.set()
 
     async def _round(self) -> None:
@@ -234,28 +231,28 @@ class Controller:
         try:
             self._accept(accepted, now)
             requested = self.state.staging
-            self._make_up(now)
+            self._compensate_clock_jump(now)
             self._planner.wake(now)
             self._planner.sweep(now)
             self._busy = self._clock.monotonic() - started
             await self._commit(requested)
             if accepted and not self._written and self._confirm is not None:
-                await self._confirm()  # they are answered by what is known here
+                await self._confirm()  # nothing was written, so their results come from memory
         except (StaleWrite, CommitTooLarge, Unavailable) as error:
             self._failed(accepted, error)
             if isinstance(error, Deposed):
                 raise
             return
         except BaseException:
-            # The lead is lost while the commit is on its way: whether it happened, only the next leader knows.
+            # Leadership was lost during the commit. Only the next leader knows whether it was applied.
             self._failed(accepted, Unavailable(LOST_MEANWHILE))
             raise
         self._stale_in_a_row, self._left_out = 0, 0.0
         self._succeeded(accepted)
 
     def _time(self) -> float:
-        """The time of this round: never before the last one's, unless the clock was set back. Then all is looked at
-        anew, since alarms and what was written lie ahead."""
+        """Return the time for this round, which never decreases unless the clock was set back. In that case everything
+        is reconciled again, because timers and stored timestamps are now in the future."""
         now, running = self._clock.now(), self._clock.monotonic()
         gone = now - self._latest
         if gone < -STANDSTILL:
@@ -268,15 +265,15 @@ class Controller:
         self._latest, self._looked = max(now, self._latest), running
         return self._latest
 
-    def _make_up(self, now: float) -> None:
-        """Let what has to last for a while last no shorter for a clock that was set forward."""
+    def _compensate_clock_jump(self, now: float) -> None:
+        """Extend pending waits after the clock jumped forward, so that they are not cut short."""
         if self._left_out and self._set_forward is not None:
             transaction = Transaction(self.state, now)
             self._set_forward(transaction, self._left_out)
             self._planner.note(transaction.changes)
 
     def _accept(self, accepted: list[_Request[Any]], now: float) -> None:
-        """Stage waiting requests, as many as one transaction may hold; the others wait for the next round."""
+        """Stage as many waiting requests as fit in one transaction. The rest wait for the next round."""
         most = 1 if self._singly else len(self._inbox)
         self._singly = max(0, self._singly - 1)
         while self._inbox and len(accepted) < most and self.state.staging < MAX_CHANGES:
@@ -290,7 +287,7 @@ class Controller:
                 request.done.set_result(_refreshed(self.state, self._written, request.result))
 
     def _failed(self, accepted: list[_Request[Any]], error: Exception) -> None:
-        """Take the round back, except for what of it is committed: the requests' changes are, if any is."""
+        """Roll back the uncommitted part of a round. If any part was committed, it includes the requests' changes."""
         self.state.rollback()
         self._reload_needed = True
         log.warning("a round was not committed: %s", error)
@@ -298,27 +295,27 @@ class Controller:
             self._succeeded(accepted)
         elif isinstance(error, StaleWrite):
             self._stale_in_a_row += 1
-            self._again(accepted, error)
+            self._requeue(accepted, error)
         elif isinstance(error, CommitTooLarge) and len(accepted) > 1:
             self._singly = len(accepted)
             self._inbox.extendleft(reversed(accepted))
         elif isinstance(error, CommitTooLarge):
             for request in accepted:
-                _fail(request, Invalid(f"this is too much for one transaction, split it: {error}"))
+                _fail(request, Invalid(f"the request is too large for one transaction, split it: {error}"))
             if not accepted:
                 raise error
         else:
             for request in accepted:
                 _fail(request, error)
 
-    def _again(self, accepted: list[_Request[Any]], error: StaleWrite) -> None:
-        """Try the requests once more on the state as it is now; give up those that were tried too often."""
+    def _requeue(self, accepted: list[_Request[Any]], error: StaleWrite) -> None:
+        """Requeue the requests to run on the current state, and fail those that have used all their attempts."""
         for request in reversed(accepted):
             request.attempts += 1
             if request.attempts < MAX_ATTEMPTS:
                 self._inbox.appendleft(request)
             else:
-                _fail(request, Conflict(f"the objects are being changed all the time: {error}"))
+                _fail(request, Conflict(f"the objects keep being changed concurrently: {error}"))
 
     def _stage(self, request: _Request[Any], now: float) -> bool:
         if request.done.done():
@@ -336,7 +333,7 @@ class Controller:
         return True
 
     async def _commit(self, requested: int) -> None:
-        """Commit what is staged; the first `requested` rows in one transaction."""
+        """Commit the staged changes, with the first `requested` rows in a single transaction."""
         staged = self.state.staged()
         changes = [(index, change) for index, row in enumerate(staged) if (change := _change(*row[2:]))]
         if not changes:
@@ -347,10 +344,10 @@ class Controller:
         final = self._written
         self.state.settle([*_untouched(staged, final), *final.values()], revision)
         told = [changed for row in staged if (changed := _final(row, final, self._asked_by))]
-        self._tell(revision, told)
+        self._notify_observers(revision, told)
 
     async def _write(self, changes: Sequence[Change], whole: int) -> int:
-        """Commit in as few transactions as fit; the first holds at least the first `whole` changes."""
+        """Commit in as few transactions as possible. The first holds at least the first `whole` changes."""
         first = max(whole, MAX_CHANGES)
         starts = [0, *range(first, len(changes), MAX_CHANGES)]
         parts = deque(
@@ -374,7 +371,7 @@ class Controller:
                     self._written[kind_of(obj), obj.id] = obj
         return revision
 
-    def _tell(self, revision: int, changes: Sequence[Changed]) -> None:
+    def _notify_observers(self, revision: int, changes: Sequence[Changed]) -> None:
         for observer in tuple(self._observers):
             observer(revision, changes)
 
@@ -384,7 +381,7 @@ _Final = Mapping[tuple[Kind, str], Object]
 
 
 def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
-    """Objects that were staged back to what is committed: they keep their committed version."""
+    """Return the objects whose staged value equals the committed one. They keep their committed version."""
     return [
         before
         for kind, id, before, after in staged
@@ -393,7 +390,7 @@ def _untouched(staged: Iterable[_Staged], final: _Final) -> list[Object]:
 
 
 def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> Changed | None:
-    """A staged row as observers are told of it; None when nothing came of it."""
+    """Convert a staged row to the change that observers receive, or None if nothing was written."""
     kind, id, before, after = row
     written = final.get((kind, id))
     if written is None and (after is not None or before is None):
@@ -402,7 +399,7 @@ def _final(row: _Staged, final: _Final, by: Mapping[tuple[Kind, str], str]) -> C
 
 
 def _change(before: Object | None, after: Object | None) -> Change | None:
-    """The store's change from what was committed to what is staged; None when there is no difference."""
+    """Return the store change from the committed object to the staged one, or None if they are the same."""
     version = before.meta.version if before is not None else 0
     if after is None:
         return Delete(before) if before is not None else None
@@ -412,7 +409,8 @@ def _change(before: Object | None, after: Object | None) -> Change | None:
 
 
 def _same_but_meta(one: Object, other: Object) -> bool:
-    """Whether nothing is to be written: being looked at is no change. To have lain ahead is (see `SetBack`)."""
+    """Return whether the objects differ only in metadata, so that nothing needs writing. An `updated_at` that moved
+    backwards does count as a change (see `orchestrator.clock_skew`)."""
     return one is other or (
         other.meta.updated_at >= one.meta.updated_at
         and all(
@@ -421,8 +419,8 @@ def _same_but_meta(one: Object, other: Object) -> bool:
     )
 
 
-def _refreshed(state: State, written: _Final, result: Any) -> Any:  # Any: mutations return what they like
-    """A result that is a stored object, as it was committed: with its final version."""
+def _refreshed(state: State, written: _Final, result: Any) -> Any:  # Any: mutations can return any type
+    """If the result is a stored object, return it as committed, with its final version."""
     if hasattr(result, "meta") and hasattr(result, "id"):
         key = (kind_of(result), result.id)
         return written.get(key) or state.view.get(*key) or result
@@ -435,5 +433,6 @@ def _fail(request: _Request[Any], error: Exception) -> None:
 
 
 def _one_manager(view: View) -> bool:
-    """Whether no other member of the store can be on its way: the leader writes a node down as a manager first."""
+    """Return whether no other store member can be joining. The leader always records a node as a manager before adding
+    it."""
     return sum("manager" in (n.role, n.spec.role) or n.manager_status is not None for n in view.nodes()) == 1

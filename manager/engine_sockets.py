@@ -1,6 +1,8 @@
-"""Where Docker's clients and Prometheus connect. The manager only holds the sockets: a process of its own serves them,
-from the first client on until none has come for a while. So listing thousands of tasks as JSON takes nothing from the
-manager, which has to keep its lead meanwhile; and a manager that nobody asks this way pays a few descriptors."""
+"""The listening sockets for Docker clients and Prometheus.
+
+The manager only holds the sockets. A separate process serves them; it starts with the first client and exits when idle.
+Encoding thousands of tasks as JSON therefore cannot delay the leader, and an unused API costs only a few
+descriptors."""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ BACKLOG = 128
 
 
 class EngineSockets:
-    """The listeners: the Engine API's local socket, and the addresses for far clients and for Prometheus, if any."""
+    """The listeners: the Engine API's local socket, and the optional addresses for remote clients and Prometheus."""
 
     def __init__(
         self,
@@ -29,17 +31,18 @@ class EngineSockets:
         locked: bool = False,
         revision: SharedRevision | None = None,
     ) -> None:
-        """`control` is gRPC's name of this manager's control API; `locked` while it waits for its unlock key."""
+        """`control` is the gRPC address of this manager's control API. `locked` is true while it waits for its unlock
+        key."""
         self._config = config
         self._control = control
         self._locked = locked
         self._inherited = {"revision": revision.descriptor} if revision is not None else {}
         self._listening: dict[str, socket.socket] = {}
-        """`local`, `far`, `metrics`: as `engine_api.main` knows them."""
+        """Keyed by `local`, `far` (remote) and `metrics`, the names that `engine_api.main` expects."""
         self._serving = Background()
 
     async def start(self) -> None:
-        """A manager whose other addresses are taken manages all the same."""
+        """Open the sockets. If a TCP address is in use, that is logged and the manager still runs."""
         self._listening["local"] = listen(self._config.docker_socket, gid_of(SOCKET_GROUP))
         if not self._locked:
             self._listen("far", self._config.docker_addr)
@@ -55,7 +58,7 @@ class EngineSockets:
         try:
             self._listening[kind] = socket.create_server((host, int(port)), backlog=BACKLOG)
         except OSError as error:
-            log.error("nobody is served at %s (%s): %s", address, kind, error)
+            log.error("cannot listen on %s (%s): %s", address, kind, error)
 
     async def stop(self) -> None:
         await self._serving.end()

@@ -1,10 +1,9 @@
-"""Keeps the garbage collector off the cluster's objects.
+"""Keeps the garbage collector from scanning the cluster's objects.
 
-They are frozen dataclasses without cycles: reference counts free them. A full collection looks at each of them
-all the same, for about a second at 30,000 tasks, in which a manager answers nobody. So full collections do not
-come by themselves; after every so many changes the objects that are new since the last time are collected and
-set aside (`gc.freeze`), where no later collection looks.
-"""
+They are frozen dataclasses without cycles, so reference counting frees them. A full collection would still scan them
+all, blocking the manager for about a second at 30,000 tasks. Automatic full collections are therefore disabled.
+Instead, after a number of changes, the new objects are collected and then frozen (`gc.freeze`), which excludes them
+from later collections."""
 
 from __future__ import annotations
 
@@ -14,19 +13,19 @@ from collections.abc import Sequence
 from manager.state import Changed
 
 EVERY = 5_000
-"""Changes between two times."""
+"""Changes between two collections."""
 THRESHOLDS = (10_000, 20, 1_000_000)
-"""As `gc.set_threshold` has them: the youngest often, the oldest never."""
+"""The arguments of `gc.set_threshold`: collect the youngest generation often and the oldest never."""
 
 
 class Garbage:
-    """An observer of the controller."""
+    """A controller observer that collects and freezes objects periodically."""
 
     def __init__(self) -> None:
         self._changes = 0
 
     def start(self) -> None:
-        """The state is loaded: set it aside."""
+        """Freeze the state once it is loaded."""
         gc.set_threshold(*THRESHOLDS)
         gc.collect()
         gc.freeze()

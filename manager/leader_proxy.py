@@ -1,10 +1,8 @@
-"""Stands in front of the leader's services on every manager: hands calls to the leader's handlers.
+"""Routes calls for the leader's services, on every manager.
 
-On the leader itself a call goes to its handler, and a stream ends when the lead is lost. On another manager a
-call that people make is forwarded to the leader, so that any manager answers any command; a node, whose
-certificate says for whom it speaks, is told to turn to the leader itself. While an election goes on, calls wait
-for its outcome for a few seconds.
-"""
+On the leader, a call goes to its handler, and streams end when leadership is lost. On another manager, a user's call is
+forwarded to the leader, so that any manager can answer any command. A node, which is identified by its certificate, is
+redirected to the leader instead. During an election, calls wait a few seconds for the result."""
 
 from __future__ import annotations
 
@@ -34,31 +32,32 @@ from pyswarm.transport.leader_search import turn_to
 from pyswarm.transport.rpc import Peer, Stub, snake
 
 ELECTION_WAIT = 5.0
-"""Seconds that a call waits for somebody to lead."""
+"""Seconds that a call waits for a leader to be elected."""
 NO_LEADER = (
-    "the managers have no leader: more than half of them must be up and reach each other; "
-    "if they are lost for good, run `pyswarm init --force-new-cluster` on one that is left"
+    "the managers have no leader: more than half of them must be up and reach each other; if the others "
+    "are permanently lost, run `pyswarm init --force-new-cluster` on a remaining one"
 )
 LEADER_GONE = (
-    "the leading manager was lost before it answered, so it is not known whether it did what was asked: look, and "
-    "ask again"
+    "the leader was lost before it responded, so the request may or may not have been applied: check, and "
+    "retry if necessary"
 )
 FORWARD_TIMEOUT = 300.0
 FOR_CALLER = frozenset({"CA", "Raft"})
-"""Services for nodes whose calls are handed on all the same. The leader is told whose certificate it was."""
+"""Services for nodes whose calls are forwarded anyway, together with the caller's identity."""
 READS = frozenset({"Info", "List", "Get", "Stats", "Users", "GetRootCA"})
-"""Methods that change nothing: asked again of the next leader when one is lost."""
+"""Read-only methods, which are retried on the next leader if the current one is lost."""
 LOOKS = (RotateRequest(), UnlockKeyRequest())
-"""Requests that change nothing, of methods that may."""
+"""Read-only requests to methods that can also write."""
 
 
 class _Moved(Unavailable):
-    """Another manager than the one that was asked leads now."""
+    """Leadership moved to another manager during the call."""
 
 
 class LeaderProxy:
-    """One service's handler, whoever leads. Two facts decide, each told by whoever knows it, in any order:
-    whether this process leads (`leader_is_self`, `resigned`), and which other manager won (`leader_is`)."""
+    """The handler of one service, whichever manager is the leader. It tracks two facts, which may be reported in any
+    order: whether this process is the leader (`leader_is_self`, `resigned`), and which other manager is
+    (`leader_is`)."""
 
     def __init__(
         self,
@@ -67,19 +66,19 @@ class LeaderProxy:
         info: ManagerInfo | None = None,
         trouble: Callable[[], str] = str,
     ) -> None:
-        """`info` of this manager stand in for the leader's where a call means the manager that is asked.
-        `trouble` says what keeps this manager from taking part, "" for nothing."""
+        """`info` describes this manager, for calls that refer to the manager that received them. `trouble` returns why
+        this manager cannot take part in Raft, or ""."""
         self._connect = connect
         self._trouble = trouble
         self._info = info
         self._handler: object | None = None
         self._streams: set[asyncio.Task[None]] = set()
         self._handed: set[asyncio.Task[None]] = set()
-        """Streams that another manager's are copied into."""
+        """The streams that are being forwarded from the leader."""
         self._moved = asyncio.Event()
-        """Set when the leader that calls were handed to leads no more."""
+        """Set when the manager that calls were forwarded to stops being the leader."""
         self._gone = asyncio.Event()
-        """Set when this process leads no more."""
+        """Set when this process stops being the leader."""
         self._closing = Background()
         self._stub: Stub | None = None
         self._address: str | None = None
@@ -90,12 +89,12 @@ class LeaderProxy:
                 setattr(self, snake(method.name), make(method))
 
     def leader_is_self(self, handler: object) -> None:
-        """This process leads, with `handler`."""
+        """Record that this process is the leader, and serve calls with `handler`."""
         self._handler = handler
         self._settle()
 
     def resigned(self) -> None:
-        """This process does not lead (any more): streams of its handler end."""
+        """Record that this process is not the leader, and end its handler's streams."""
         self._handler = None
         self._gone.set()
         self._gone = asyncio.Event()
@@ -104,16 +103,16 @@ class LeaderProxy:
         self._settle()
 
     def leader_is(self, address: str | None) -> None:
-        """Another manager has won the election (host:port of its API); None: no other, or none is known."""
+        """Record the API address (host:port) of another manager that won the election, or None if no other leader is
+        known."""
         if address != self._address:
-            self._let_go()
+            self._abort_forwarded()
             self._address = address
             self._stub = self._connect(address) if address is not None and self._connect is not None else None
         self._settle()
 
     def reconnect(self) -> None:
-        """Connect to the other manager that leads anew, since this one's certificate was renewed. What was handed on
-        has time to end."""
+        """Reconnect to the leader after this manager's certificate was renewed. Forwarded calls get time to finish."""
         if self._stub is None or self._address is None or self._connect is None:
             return
         self._close(self._stub, FORWARD_TIMEOUT)
@@ -122,8 +121,8 @@ class LeaderProxy:
     def _close(self, stub: Stub, grace: float | None = None) -> None:
         self._closing.start(stub.close(grace), "close the connection to another manager")
 
-    def _let_go(self) -> None:
-        """End what was handed to the former leader: it may be a machine that does not answer any more."""
+    def _abort_forwarded(self) -> None:
+        """Abort the calls that were forwarded to the previous leader, which may be unreachable."""
         self._moved.set()
         self._moved = asyncio.Event()
         for stream in self._handed:
@@ -138,7 +137,7 @@ class LeaderProxy:
             self._known.set()
 
     async def _target(self, method: Method, peer: Peer) -> object | None:
-        """The local handler, or None when the call is to be forwarded."""
+        """Return the local handler, or None if the call must be forwarded."""
         if not self._known.is_set():
             await within(ELECTION_WAIT, self._known.wait())
         if self._handler is not None:
@@ -147,7 +146,7 @@ class LeaderProxy:
             trouble = self._trouble()
             raise Unavailable(f"{NO_LEADER} (this manager: {trouble})" if trouble else NO_LEADER)
         if peer.forwarded:
-            raise Unavailable("the managers are just changing their leader: ask again")
+            raise Unavailable("the managers are changing their leader: try again")
         if self._stub is None or not forwardable(method):
             raise turn_to(self._address)
         return None
@@ -160,7 +159,7 @@ class LeaderProxy:
                 try:
                     if handler is not None:
                         return await getattr(handler, snake(method.name))(request, peer)
-                    return self._signed(await self._hand_on(method, self._here(request), peer))
+                    return self._with_own_info(await self._forward(method, self._here(request), peer))
                 except (_Moved, Deposed):
                     if not _reads(method, request) or peer.forwarded:
                         raise
@@ -170,18 +169,18 @@ class LeaderProxy:
                         raise
                     if not _reads(method, request) or not await within(ELECTION_WAIT, moved.wait()):
                         raise Unavailable(
-                            f"manager {address}, which led, does not answer ({error}): {NO_LEADER}"
+                            f"the last leader, manager {address}, is unreachable ({error}): {NO_LEADER}"
                         ) from None
 
         return call
 
     async def _changed(self, handler: object | None) -> None:
-        """Until `handler` is not the leader's any more, which it has just found out itself, or for a while."""
+        """Wait briefly until `handler`, which has just found that it lost leadership, is removed."""
         if handler is not None and self._handler is handler:
             await within(ELECTION_WAIT, self._gone.wait())
 
-    async def _hand_on(self, method: Method, request: object, peer: Peer) -> Any:
-        """The leader's answer. Raises _Moved when it leads no more before it has answered."""
+    async def _forward(self, method: Method, request: object, peer: Peer) -> Any:
+        """Forward a call and return the leader's response. Raises _Moved if it loses leadership before responding."""
         assert self._stub is not None
         asked = self._stub.unary(_name(method), request, timeout=FORWARD_TIMEOUT, origin=peer)
         async with run_concurrently(asked, self._moved.wait()) as (answer, moved):
@@ -212,7 +211,8 @@ class LeaderProxy:
     # ------------------------------------------------------------------------------ the manager that is asked
 
     def _here(self, request: object) -> object:
-        """A request whose words for the manager that is asked mean this one, wherever it is answered."""
+        """Replace references to "this node" in a request with this manager's id, so that forwarding does not change
+        their meaning."""
         if self._info is None:
             return request
         match request:
@@ -229,8 +229,8 @@ class LeaderProxy:
         async for request in requests:
             yield self._here(request)
 
-    def _signed(self, answer: Any) -> Any:
-        """The leader's answer, with this manager as the one that gives it."""
+    def _with_own_info(self, answer: Any) -> Any:
+        """Rewrite the leader's InfoResponse to describe this manager."""
         info = self._info
         if info is None or not isinstance(answer, InfoResponse):
             return answer
@@ -255,8 +255,8 @@ def _reads(method: Method, request: object) -> bool:
 
 
 def forwardable(method: Method) -> bool:
-    """Whether a call may be handed on: what people ask, and what is asked of the CA and of Raft (for which the
-    caller's certificate goes along). Agents' sessions are with the leader itself."""
+    """Return whether a call may be forwarded: user requests, and CA and Raft calls (which carry the caller's identity).
+    Agents must connect to the leader directly."""
     return method.service in FOR_CALLER or bool(method.roles & {"admin", "anyone"})
 
 

@@ -1,8 +1,7 @@
-"""What exists only on the leading manager: the controller, the dispatcher, the control service, as one scope.
+"""Runs the parts that exist only on the leader: the controller, the dispatcher and the control service.
 
-Winning the election makes it, losing the lead cancels it whole: nothing of it survives, since all that it
-knows is in the store.
-"""
+They are created after winning the election and all cancelled when leadership is lost. Nothing needs to survive, because
+all their state is in the store."""
 
 from __future__ import annotations
 
@@ -48,16 +47,16 @@ from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
 log = logging.getLogger(__name__)
 
 LEASE = 3.0
-"""Seconds that the lead outlasts silence, at least: for a manager that is held up on a busy machine. One that is gone
-loses it sooner (`manager.raft.liveness`)."""
+"""The minimum seconds for which an unresponsive leader keeps its leadership, which allows for stalls on a busy machine.
+A leader that is really gone loses it sooner (`manager.raft.liveness`)."""
 LONE_LEASE = 30.0
-"""The same while there is no other manager that could take over: a sign of life costs an idle machine more than all
-else that a manager does."""
+"""The lease while there is no other manager to take over. It is longer because renewing it is the largest cost of an
+idle manager."""
 
 
 @dataclass(frozen=True, slots=True)
 class LeaderContext:
-    """What the process lends to its times of leading."""
+    """The long-lived objects that the manager process passes to each term as leader."""
 
     store: Store
     sealer: Sealer
@@ -66,21 +65,21 @@ class LeaderContext:
     ids: IdSource
     info: ManagerInfo
     excluded_subnets: Sequence[str]
-    """Subnets of the machine that networks must not take."""
+    """The machine's subnets, which networks must not use."""
     proxies: Mapping[str, LeaderProxy]
-    """By the name of their service."""
+    """By service name."""
     membership: Membership
     """The managers' Raft group."""
     docker_socket: Path
-    """This manager's own, for Docker's clients."""
+    """This manager's socket for Docker clients."""
     may_resign: bool = True
-    """Whether this manager leaves the lead to another one when it is to be taken out of the group itself."""
+    """Whether this manager hands leadership to another one when it is itself being removed from the group."""
     publish: Callable[[int], None] = lambda revision: None
     """See `Controller`."""
 
 
 class ControllerStore:
-    """The part of a store that the CA needs, through the leader's controller: the only writer stays one."""
+    """The store operations that the CA needs, routed through the controller so that it remains the only writer."""
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
@@ -111,8 +110,8 @@ class ControllerStore:
 
 
 async def lead(context: LeaderContext, leadership: Leadership) -> bool:
-    """Lead until the lead is lost; or given up, so that another manager takes this one out of Raft: then True.
-    Raises what made leading impossible."""
+    """Act as the leader until leadership is lost. Returns True if it was given up so that another manager can remove
+    this one from Raft. Raises any error that made leading impossible."""
     resigned = False
     meter = Meter()
     deciding = (
@@ -177,13 +176,13 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                 "Raft": roles,
             }.items():
                 context.proxies[name].leader_is_self(handler)
-            log.info("this manager leads")
+            log.info("this manager is now the leader")
             await leadership.lost()
-            raise Deposed("the lease on the lead ran out")
-    except* Unavailable as group:  # Deposed, or a store that has not answered a write
-        log.warning("this manager leads no more: %s", group.exceptions[0])
+            raise Deposed("the leadership lease expired")
+    except* Unavailable as group:  # Deposed, or a write to the store timed out
+        log.warning("this manager is no longer the leader: %s", group.exceptions[0])
     except* Resign:
-        log.info("this manager gives up the lead: its node is not to be a manager any more")
+        log.info("this manager is giving up leadership, because its node is being demoted")
         resigned = True
     finally:
         for proxy in context.proxies.values():
@@ -192,7 +191,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
 
 
 def _info_of_leader(info: ManagerInfo, controller: Controller) -> ManagerInfo:
-    """With the addresses of all managers, the leader's own before the others."""
+    """Return `info` with the addresses of all managers, the leader's first."""
     own = info.managers()[0], info.join_addresses()[0]
 
     def addresses(choose: Callable[[ManagerStatus], str], first: str) -> Sequence[str]:
@@ -211,7 +210,8 @@ def _info_of_leader(info: ManagerInfo, controller: Controller) -> ManagerInfo:
 
 
 def _role_manager(context: LeaderContext, controller: Controller, leadership: Leadership) -> RoleManager:
-    """Who keeps Raft's members those that the nodes' records ask for, and the records true."""
+    """Create the RoleManager, which keeps Raft membership in line with the node records and updates their manager
+    status."""
 
     async def nodes() -> Sequence[Node]:
         return await controller.read(lambda view: list(view.nodes()))
@@ -229,7 +229,7 @@ def _role_manager(context: LeaderContext, controller: Controller, leadership: Le
 
 
 def _roles_noticed(roles: RoleManager, changes: Sequence[Changed]) -> None:
-    """Tell of nodes that came, went, or are to have another role."""
+    """Notify the RoleManager of nodes that were added, removed or given another role."""
 
     def role(obj: Object | None) -> str:
         return obj.spec.role if isinstance(obj, Node) else ""
@@ -239,7 +239,7 @@ def _roles_noticed(roles: RoleManager, changes: Sequence[Changed]) -> None:
 
 
 def _note_members(tx: Transaction, changed: Sequence[Node]) -> None:
-    """Write what is known of the managers' health; who is a member no more loses the right to be one."""
+    """Record the managers' health, and revoke the certificates of nodes that are no longer Raft members."""
     for seen in changed:
         node = tx.view.get(Node, seen.id)
         if node is None or node.spec.role != seen.spec.role:
@@ -253,7 +253,7 @@ def _note_members(tx: Transaction, changed: Sequence[Node]) -> None:
 
 
 def _merged(now: ManagerStatus | None, seen: ManagerStatus | None) -> ManagerStatus | None:
-    """The health that was seen, with the rest as it is now."""
+    """Merge the observed health into the current manager status."""
     if now is None or seen is None:
         return seen
     return replace(
@@ -267,7 +267,7 @@ def _merged(now: ManagerStatus | None, seen: ManagerStatus | None) -> ManagerSta
 
 
 def _announce(tx: Transaction, node_id: str) -> None:
-    """Write down who leads, for `node ls`."""
+    """Record which manager is the leader, for `node ls`."""
     for node in list(tx.view.nodes()):
         status = node.manager_status
         if status is not None and status.leader != (node.id == node_id):

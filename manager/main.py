@@ -1,8 +1,7 @@
-"""A manager's process: etcd as its child, the store, the API's listeners, and the lead when it is won.
+"""The manager process: etcd as a child process, the store, the API listeners, and leadership when elected.
 
-`python -m manager.main STATE_DIR`. Everything runs in one TaskGroup; a part that fails ends the process, whose
-supervisor starts it again. SIGTERM resigns the lead at once and ends etcd.
-"""
+Run it as `python -m manager.main STATE_DIR`. Everything runs in one TaskGroup; if a part fails, the process exits and
+its supervisor restarts it. SIGTERM gives up leadership immediately and stops etcd."""
 
 from __future__ import annotations
 
@@ -71,11 +70,11 @@ from pyswarm.transport.rpc import (
 log = logging.getLogger(__name__)
 
 TURN = "/pyswarm-turn"
-"""Where managers queue in etcd that restart theirs, one at a time."""
+"""The etcd key under which managers queue to restart their etcd one at a time."""
 TURN_WAIT = 30.0
-"""Seconds that a manager whose etcd is to restart waits for all others to be up."""
+"""Seconds that a manager waits for all others to be up before it restarts its etcd."""
 STORE_RETRY = 0.5
-"""Seconds between two attempts to read a store that does not answer."""
+"""Seconds between attempts to read an unresponsive store."""
 
 
 class Manager:
@@ -84,8 +83,8 @@ class Manager:
     def __init__(
         self, config: NodeConfig, vault: Vault, sealer: Sealer, etcd: EtcdProcess | None = None
     ) -> None:
-        """`vault` keeps what `sealer` is made from, which is open. `etcd` runs already where this manager has just
-        joined the others."""
+        """`vault` stores the keys of `sealer`, and is already unlocked. `etcd` is already running if this manager has
+        just joined."""
         self._config = config
         self._clock = SystemClock()
         self._vault = vault
@@ -103,18 +102,18 @@ class Manager:
             "Raft": LeaderProxy("Raft", self._connect),
         }
         self._resigned = False
-        """Whether this manager has given up the lead, for it is to be none; until it leads again."""
+        """True from when this manager gives up leadership to be demoted until it is elected again."""
         self._raft_version = ""
         self._page: PageSocket | None = None
 
     @property
     def _address(self) -> str:
-        """host:port of this manager's API: also its name in elections."""
+        """The host:port of this manager's API, which is also its name in elections."""
         return self._config.api_address
 
     @property
     def _alone(self) -> Path:
-        """There when this manager is to be the only one from now on (`init --force-new-cluster`)."""
+        """The marker file that makes this manager the only one (`init --force-new-cluster`)."""
         return self._config.state / nodeconfig.FORCE_NEW_CLUSTER
 
     def _connect(self, address: str) -> Stub:
@@ -187,8 +186,8 @@ class Manager:
                 await server.stop(0.2)
 
     async def _wait_ready(self) -> None:
-        """Until the managers have a quorum, and this one is of them. One of several serves without too, and says what
-        is the matter."""
+        """Wait until the managers have a quorum and this one is a voter. One of several managers continues without a
+        quorum too, so that it can report the problem."""
         try:
             await self._etcd.wait_ready()
             await joining.until_voter(self._etcd.config, node_tls(self._config))
@@ -198,12 +197,12 @@ class Manager:
             log.warning("%s", error)
 
     async def _keep_place(self) -> None:
-        """End this process when its member is one no more and nobody tells its etcd so. Raises MemberRemoved."""
+        """Raise MemberRemoved once this manager was removed from Raft, in case its etcd is never notified."""
         config = self._config
         await joining.watch_place(
             self._etcd.config, lambda: node_tls(config), ask(config), lambda: has_others(config)
         )
-        raise MemberRemoved("the other managers have taken this one's member out")
+        raise MemberRemoved("the other managers have removed this manager from Raft")
 
     async def _write_first_records(self) -> None:
         objects = bootstrap.first_records(self._config.state, self._sealer)
@@ -226,13 +225,13 @@ class Manager:
         return [local, vault, api, join]
 
     def _identify(self, context: grpc.aio.ServicerContext[Any, Any]) -> Peer:
-        """Who calls; a manager that was demoted is a node like others, whatever its certificate still says. What it
-        passes on is refused: its clients have to turn to another one."""
+        """Identify the caller. A demoted manager is treated as a worker, whatever its certificate says, and the calls
+        that it forwards are refused so that its clients use another manager."""
         peer = identify_tls(context)
         if not peer.serial or peer.serial not in self._revoked:
             return peer
         if peer.forwarded:
-            raise Unavailable("the node that was asked is not a manager any more: ask another one")
+            raise Unavailable("the node that received the request is no longer a manager: use another one")
         return replace(peer, role="worker") if peer.role == "manager" else peer
 
     def _listen(self, server: grpc.aio.Server, port: int, *, mutual: bool) -> None:
@@ -242,8 +241,8 @@ class Manager:
                 server.add_secure_port(f"{address}:{port}", credentials)
             except RuntimeError as error:
                 raise Fatal(
-                    f"cannot listen on {address}:{port}: another program uses it (see `ss -ltnp`): stop that one, "
-                    f"or choose another port in {self._config.state / 'node.json'}"
+                    f"cannot listen on {address}:{port}: another program uses it (see `ss -ltnp`): stop "
+                    f"that program, or choose another port in {self._config.state / 'node.json'}"
                 ) from error
 
     def _loopback(self) -> tuple[str, ...]:
@@ -253,12 +252,13 @@ class Manager:
 
     async def _lead_for_ever(self) -> None:
         while True:
-            await self._know_schema()
+            await self._check_schema()
             async with self._store.campaign(self._address, LEASE, until_gone) as leadership:
                 self._resigned = await run_isolated(lead(self._context(), leadership))
 
-    async def _know_schema(self) -> None:
-        """Who does not know what is stored must not lead. Raises Fatal then; waits while the store cannot be read."""
+    async def _check_schema(self) -> None:
+        """Raise Fatal if the store has a newer schema, because this manager must then not lead. Waits while the store
+        is unreadable."""
         while True:
             try:
                 refuse_newer((await self._store.list("cluster")).objects)
@@ -267,29 +267,30 @@ class Manager:
                 await asyncio.sleep(STORE_RETRY)
 
     async def _follow_leader(self) -> None:
-        """Tell the proxies which other manager leads."""
+        """Keep the proxies informed of which other manager is the leader."""
         async for leader in self._store.leaders():
             for proxy in self._proxies.values():
                 proxy.leader_is(leader if leader != self._address else None)
 
     async def _follow_cluster(self) -> None:
-        """Refuse revoked certificates, here and in etcd; lock this manager's keys where the cluster asks for it."""
+        """Apply changes of the cluster record: reject revoked certificates here and in etcd, and lock this manager's
+        keys if autolock is on."""
         while True:
             try:
                 listing = await self._store.list("cluster")
-                self._heed(listing.objects)
+                self._apply_cluster(listing.objects)
                 async with self._store.watch(listing.revision, "cluster") as batches:
                     async for batch in batches:
-                        self._heed(event.obj for event in batch.events)
+                        self._apply_cluster(event.obj for event in batch.events)
             except Compacted:
                 continue
             except Unavailable as error:
-                log.debug("the cluster's settings are not known: %s", error)
+                log.debug("cannot read the cluster's settings: %s", error)
             except OSError as error:
-                log.warning("this manager's files do not follow the cluster's settings yet: %s", error)
+                log.warning("cannot apply the cluster's settings to this manager's files yet: %s", error)
             await asyncio.sleep(CERTIFICATE_CHECK)
 
-    def _heed(self, objects: Iterable[Object | None]) -> None:
+    def _apply_cluster(self, objects: Iterable[Object | None]) -> None:
         for cluster in objects:
             if isinstance(cluster, Cluster):
                 self._revoke(frozenset(r.serial for r in cluster.root_ca.revoked))
@@ -306,22 +307,23 @@ class Manager:
     def _lock(self, cluster: Cluster) -> None:
         key = self._authority.unlock_key(cluster) if cluster.spec.autolock else ""
         if self._vault.follow(self._sealer, key):
-            log.info("this manager's keys on disk are %s", "locked" if key else "not locked any more")
+            log.info("this manager's keys on disk are %s", "locked" if key else "no longer locked")
 
     async def _take_certificate(self, tls: TLS) -> None:
-        """Show another certificate, or trust other roots: in etcd, and to it and the other managers."""
+        """Switch to a new certificate or new trusted roots, in etcd and in the connections to it and to other
+        managers."""
         self._etcd.update_tls(tls)
         await self._store.client.configure(tls=tls)
         for proxy in self._proxies.values():
             proxy.reconnect()
 
     async def _restart_etcd(self) -> None:
-        """Have etcd trust what nodes trust now: it reads that when it starts. One manager after the other, when all are
-        up, so that the others keep their quorum; at once where there is none to keep."""
+        """Restart etcd so that it reloads the trusted roots. Managers restart one at a time, when all are up, to keep
+        the quorum; without a quorum to keep, the restart is immediate."""
         if not others(self._config) or not await self._store.client.follows(self._etcd.config.local_endpoint):
             await self._etcd.restart()
             return
-        # By now another manager may just have a certificate of the new root, which its etcd gets within one look.
+        # Another manager may have just received a certificate from the new root; give its etcd one check to load it.
         await asyncio.sleep(2 * CERTIFICATE_CHECK)
         async with asyncio.timeout(TURN_WAIT * 4):
             turns = EtcdStore(self._store.client, TURN)
@@ -376,13 +378,13 @@ class Manager:
 
 
 def vault_socket(config: NodeConfig) -> Path:
-    """Where root asks a manager on this machine for the keys of the store."""
+    """Return the socket on which root can ask the local manager for the store's encryption keys."""
     return config.run / "manager" / "vault.sock"
 
 
 async def manage(config: NodeConfig) -> None:
-    """Join where that is to be done, wait to be unlocked where the keys are locked, then work until SIGTERM. A manager
-    whose member was taken out remembers that, and joins anew at its next start."""
+    """Join the cluster if necessary, wait to be unlocked if the keys are locked, then run until SIGTERM. A manager that
+    was removed from Raft records that, and rejoins at its next start."""
     vault = Vault(config.state, config.run)
     try:
         found = await joined(config)
@@ -399,8 +401,8 @@ def _rotate(cluster: Cluster, request: RotateRequest) -> Cluster:
 
 
 def machine_subnets() -> tuple[str, ...]:
-    """The subnets that this machine routes to directly, from `ip -j route`: no network of ours may take one
-    of them. Addresses of our own bridges are not among them: those belong to networks that the store knows."""
+    """Return the subnets that this machine routes to directly (`ip -j route`), which our networks must not use. Our own
+    bridges are excluded, because the store already knows their networks."""
     result = subprocess.run(["ip", "-j", "-4", "route", "show"], capture_output=True, text=True, check=False)
     if result.returncode:
         return ()
@@ -421,9 +423,9 @@ def main() -> int:
 def _run(config: NodeConfig) -> None:
     tmpfs.ensure(config.run)
     if supervisor.hold(config.run / "manager.lock") is None:
-        raise Fatal(f"another manager runs on {config.state}")
+        raise Fatal(f"another manager is already running on {config.state}")
     if config.role != "manager":
-        raise Fatal("this node is not a manager (any more): `pyswarm node promote` makes it one")
+        raise Fatal("this node is not a manager: use `pyswarm node promote` to make it one")
     raise_file_limit()
     keep_threads_at_fork()
     write_on_signal("manager")

@@ -1,4 +1,4 @@
-"""One round's changes: what requests stage, and what the reconcilers plan on top of it, with their alarms. Pure."""
+"""Plans one round: the changes that requests stage, and the changes and timers that reconcilers add. Pure."""
 
 from __future__ import annotations
 
@@ -13,30 +13,30 @@ from pyswarm.objects import Meta, Object, kind_of
 log = logging.getLogger(__name__)
 
 MAX_SWEEPS = 20
-"""How often the reconcilers may answer each other within a round; what is left waits for the next one."""
+"""The most passes over the reconcilers in one round. Remaining work waits for the next round."""
 
 
 UNCOMMITTED = -1
-"""`meta.version` of a committed object that a request of this round has changed: no version that anybody has
-read equals it, so a second request of the round that was made from the old one is refused."""
+"""The `meta.version` of a committed object that a request in this round has changed. It equals no version that a client
+has read, so a second request based on the old version is rejected."""
 
 
 class Transaction:
-    """What a mutation writes: staged on the state at once, committed with its round."""
+    """A mutation's writes, which are staged on the state immediately and committed with its round."""
 
     def __init__(self, state: State, now: float) -> None:
         self._state = state
         self.now = now
         self.changes: list[Changed] = []
         self.by = ""
-        """Who asks for this: a mutation says it."""
+        """The user who requested the change, set by the mutation."""
 
     @property
     def view(self) -> View:
         return self._state.view
 
     def put(self, obj: Object) -> None:
-        """Create or replace. The version that the store must hold is filled in by the controller."""
+        """Create or replace an object. The controller fills in the version that the store must have."""
         known = self.view.get(kind_of(obj), obj.id)
         version = UNCOMMITTED if known is not None and known.meta.version else 0
         self._note(self._state.stage(kind_of(obj), obj.id, stamped(obj, self.now, version)))
@@ -49,14 +49,14 @@ class Transaction:
             self.changes.append(changed)
 
     def undo(self) -> None:
-        """Take back what this mutation alone has staged."""
+        """Undo only this mutation's staged changes."""
         for changed in reversed(self.changes):
             self._state.stage(kind_of(changed.obj), changed.obj.id, changed.before)
         self.changes.clear()
 
 
 def stamped(obj: Object, now: float, version: int | None = None) -> Object:
-    """With the times of creation and update, and perhaps another version."""
+    """Return the object with its creation and update times set, and optionally another version."""
     meta = obj.meta
     return replace(
         obj,
@@ -69,19 +69,19 @@ def stamped(obj: Object, now: float, version: int | None = None) -> Object:
 
 
 _HEAP_SLACK = 64
-"""Alarms that were replaced and still lie in the heap, besides as many as there are alarms."""
+"""How many superseded timers the heap may hold, beyond one per active timer, before it is rebuilt."""
 
 
 class Timers:
-    """The reconcilers' alarms: for each (reconciler, key) at most one time."""
+    """The reconcilers' timers, at most one per (reconciler, key)."""
 
     def __init__(self) -> None:
         self._heap: list[tuple[float, int, Key]] = []
         self._at: dict[tuple[int, Key], float] = {}
 
     def replace(self, index: int, asked: Iterable[Key], plan: Plan) -> None:
-        """Take over a plan's answer: a key that was asked about and not named has no alarm any more. One that was not
-        asked about keeps the alarm that it has, if that is earlier."""
+        """Update the timers from a plan. A key that was planned and has no `wake` entry loses its timer. A key that was
+        not planned keeps its timer if that is earlier."""
         answered = set(asked)
         for key in answered - plan.wake.keys():
             self._at.pop((index, key), None)
@@ -95,7 +95,7 @@ class Timers:
             heapq.heapify(self._heap)
 
     def due(self, now: float) -> dict[int, set[Key]]:
-        """The keys whose time has come, by reconciler; they are forgotten here."""
+        """Remove and return the keys whose timers are due, by reconciler."""
         keys: dict[int, set[Key]] = {}
         while self._heap and self._heap[0][0] <= now:
             when, index, key = heapq.heappop(self._heap)
@@ -105,7 +105,7 @@ class Timers:
         return keys
 
     def next(self) -> float | None:
-        """The earliest alarm."""
+        """Return the time of the earliest timer."""
         while self._heap and self._at.get(self._heap[0][1:]) != self._heap[0][0]:
             heapq.heappop(self._heap)
         return self._heap[0][0] if self._heap else None
@@ -116,7 +116,8 @@ class Timers:
 
 
 class Planner:
-    """Runs the reconcilers over a staged state: the pure half of the loop, shared with the simulation."""
+    """Runs the reconcilers over a staged state. This is the pure half of the control loop, shared with the
+    simulation."""
 
     def __init__(self, state: State, reconcilers: Sequence[Reconciler]) -> None:
         self._state = state
@@ -125,13 +126,13 @@ class Planner:
         self._pending: list[set[Key]] = [set() for _ in reconcilers]
 
     def everything(self) -> None:
-        """Ask every reconciler about all there is: a leader starts, or the state was read again."""
+        """Queue every key of every reconciler, when a leader starts or the state was reloaded."""
         self.timers.clear()
         for index, reconciler in enumerate(self._reconcilers):
             self._pending[index] = set(reconciler.everything(self._state.view))
 
     def note(self, changes: Iterable[Changed]) -> None:
-        """Let the reconcilers see what changed."""
+        """Queue the keys that these changes affect."""
         for changed in changes:
             for index, reconciler in enumerate(self._reconcilers):
                 self._pending[index].update(reconciler.keys(changed, self._state.view))
@@ -142,17 +143,17 @@ class Planner:
 
     @property
     def idle(self) -> bool:
-        """Whether no reconciler has been left with a question."""
+        """Whether no reconciler has queued keys."""
         return not any(self._pending)
 
     def sweep(self, now: float) -> None:
-        """Let the reconcilers plan, in order, until none has a question left (or MAX_SWEEPS)."""
+        """Run the reconcilers in order until none has queued keys, at most MAX_SWEEPS times."""
         for _ in range(MAX_SWEEPS):
             if self.idle:
                 return
             for index, reconciler in enumerate(self._reconcilers):
                 self._ask(index, reconciler, now)
-        log.warning("the reconcilers still answer each other after %d sweeps", MAX_SWEEPS)
+        log.warning("the reconcilers have not converged after %d sweeps", MAX_SWEEPS)
 
     def _ask(self, index: int, reconciler: Reconciler, now: float) -> None:
         keys, self._pending[index] = sorted(self._pending[index]), set()

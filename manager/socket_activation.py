@@ -1,5 +1,7 @@
-"""A server that is a process of its own, and runs only while it has clients. The manager holds its listening sockets,
-and starts it when somebody comes; it ends by itself when nobody has come for a while."""
+"""Socket activation: runs a server as a separate process only while it has clients.
+
+The manager holds the listening sockets and starts the server when a client connects. The server exits when it is
+idle."""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ log = logging.getLogger(__name__)
 PAUSE = 1.0
 """Seconds before the server is started again after it has failed."""
 PATIENCE = 5.0
-"""Seconds that it has to end."""
+"""Seconds that the server has to exit before it is killed."""
 
 
 async def serve(
@@ -24,18 +26,18 @@ async def serve(
     sockets: Mapping[str, socket.socket],
     more: Mapping[str, int] | None = None,
 ) -> None:
-    """`python -m MODULE ARGUMENTS... KIND=FD...`, again and again, until cancelled. It inherits the listening
-    `sockets`, and `more` descriptors."""
+    """Run `python -m MODULE ARGUMENTS... KIND=FD...` whenever a client connects, until cancelled. It inherits the
+    listening `sockets` and the descriptors in `more`."""
     descriptors = {kind: listening.fileno() for kind, listening in sockets.items()} | dict(more or {})
     while True:
-        await _client_comes(sockets)
+        await _wait_for_client(sockets)
         if await _run(module, arguments, descriptors):
             log.error("%s has failed: the next client starts it again", module)
             await asyncio.sleep(PAUSE)
 
 
-async def _client_comes(sockets: Mapping[str, socket.socket]) -> None:
-    """Returns when a client waits to be let in."""
+async def _wait_for_client(sockets: Mapping[str, socket.socket]) -> None:
+    """Wait until a client connection is pending."""
     loop = asyncio.get_running_loop()
     there = asyncio.Event()
     for listening in sockets.values():
@@ -48,7 +50,7 @@ async def _client_comes(sockets: Mapping[str, socket.socket]) -> None:
 
 
 async def _run(module: str, arguments: Sequence[str], descriptors: Mapping[str, int]) -> int:
-    """Its exit code. It ends with the manager in any case."""
+    """Run the server and return its exit code. It is killed if the manager dies."""
     process = await asyncio.create_subprocess_exec(
         *("setpriv", "--pdeathsig", "KILL", sys.executable, "-m", module, *arguments),
         *(f"{kind}={descriptor}" for kind, descriptor in descriptors.items()),

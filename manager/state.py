@@ -1,9 +1,8 @@
-"""The cluster's objects in memory, indexed, and what a reconciler may see and say of them.
+"""The cluster's objects in memory, with indexes, and the interface for reconcilers.
 
-`State` holds the objects and keeps its indexes incrementally, so one change costs one change and never a
-scan. A reconciler reads a `View` (the state plus what earlier reconcilers of the same round have planned),
-is asked about `keys` (what changed made stale, or a timer that came due), and answers with a `Plan`.
-"""
+`State` holds the objects and updates its indexes incrementally, so a change never needs a scan. A reconciler reads a
+`View` (the state plus what earlier reconcilers planned in the same round), receives `keys` (affected by a change, or
+due by a timer), and returns a `Plan`."""
 
 from __future__ import annotations
 
@@ -35,34 +34,34 @@ from pyswarm.status.tasks import slot_key
 ObjectT = TypeVar("ObjectT", bound=Object)
 
 Key = tuple[str, str]
-"""What a reconciler is asked about: (kind, id), e.g. ("service", "k3j..."). Each reconciler defines which
-keys it understands in its `keys` method."""
+"""A unit of work for a reconciler: (kind, id), such as ("service", "k3j..."). Each reconciler defines its keys in its
+`keys` method."""
 
 
 @dataclass(frozen=True, slots=True)
 class Changed:
-    """One object before and after: `before` is None when it was created, `after` when it was deleted."""
+    """One object before and after a change. `before` is None if it was created, and `after` if it was deleted."""
 
     before: Object | None
     after: Object | None
     by: str = ""
-    """Who asked for it; "" for what the managers do by themselves."""
+    """The user who requested it, or "" for the managers' own changes."""
 
     @property
     def obj(self) -> Object:
-        """Whichever there is, the newer first."""
+        """The new object, or the old one if it was deleted."""
         obj = self.after if self.after is not None else self.before
         assert obj is not None
         return obj
 
     def of(self, kind: type[ObjectT]) -> tuple[ObjectT | None, ObjectT | None]:
-        """Before and after, where the object is of this kind; else None twice."""
+        """Return (before, after) if the object is of this kind, otherwise (None, None)."""
         before, after = self.before, self.after
         return before if isinstance(before, kind) else None, after if isinstance(after, kind) else None
 
 
 class Index(Generic[ObjectT]):
-    """Objects of one table by keys that are a function of the object; insertion ordered, so iteration is stable."""
+    """An index of one table by keys computed from each object. It keeps insertion order, so iteration is stable."""
 
     def __init__(self, table: Mapping[str, ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> None:
         self._table = table
@@ -96,7 +95,7 @@ def _files(spec: TaskSpec) -> Iterable[str]:
 
 
 def named_volumes(spec: TaskSpec) -> Iterable[str]:
-    """As the mounts call them: a slot's own are called after these."""
+    """Return the volume names as written in the mounts. Per-slot volume names are derived from these."""
     return [m.source for m in spec.container.mounts if m.type in ("volume", "cluster") and m.source]
 
 
@@ -106,7 +105,7 @@ class Tables:
     def __init__(self) -> None:
         self.objects: dict[Kind, dict[str, Object]] = {kind: {} for kind in KINDS}
         self.names: dict[tuple[Kind, str], str] = {}
-        self._indexes: dict[Kind, list[Index[Any]]] = {kind: [] for kind in KINDS}  # `Any`: of that kind
+        self._indexes: dict[Kind, list[Index[Any]]] = {kind: [] for kind in KINDS}  # `Any`: the kind's class
         self.tasks_by_service = self._index(Task, lambda task: (task.service_id,))
         self.tasks_by_node = self._index(Task, lambda task: (task.node_id,) if task.node_id else ())
         self.tasks_by_slot = self._index(Task, lambda task: (slot_key(task),))
@@ -119,7 +118,8 @@ class Tables:
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
 
     def table(self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
-        return cast("Mapping[str, ObjectT]", self.objects[_KIND_NAMES[kind]])  # each holds its kind alone
+        # Each table holds only its kind
+        return cast("Mapping[str, ObjectT]", self.objects[_KIND_NAMES[kind]])
 
     def _index(self, kind: type[ObjectT], keys: Callable[[ObjectT], Iterable[str]]) -> Index[ObjectT]:
         index = Index(self.table(kind), keys)
@@ -127,7 +127,7 @@ class Tables:
         return index
 
     def replace(self, kind: Kind, id: str, after: Object | None) -> Changed | None:
-        """Put `after` in the place of the object; None when nothing was and nothing is there."""
+        """Replace the object with `after` (None deletes it). Returns None if there was no object before or after."""
         table = self.objects[kind]
         before = table.get(id)
         if before is None and after is None:
@@ -153,14 +153,14 @@ class View:
         self._ids = ids
 
     def new_id(self) -> str:
-        """A fresh identifier for an object that a plan creates."""
+        """Return a new id for an object that a plan creates."""
         return self._ids.new_id()
 
     def all(self, kind: type[ObjectT]) -> Iterator[ObjectT]:
         return iter(self._tables.table(kind).values())
 
     def objects(self) -> Iterator[Object]:
-        """Of all kinds."""
+        """Iterate over the objects of all kinds."""
         return (obj for table in self._tables.objects.values() for obj in table.values())
 
     @property
@@ -169,7 +169,7 @@ class View:
 
     @property
     def settings(self) -> ClusterSpec:
-        """The cluster's; the defaults while it has no record."""
+        """The cluster's settings, or the defaults if it has no record yet."""
         return (self.cluster or _UNRECORDED).spec
 
     def nodes(self) -> Iterator[Node]:
@@ -198,7 +198,7 @@ class View:
     @overload
     def get(self, kind: Kind, id: str) -> Object | None: ...
     def get(self, kind: type[ObjectT] | Kind, id: str) -> Object | None:
-        """By class or kind name, and id: `view.get(Task, id)`."""
+        """Return an object by class or kind name, and id: `view.get(Task, id)`."""
         name = kind if isinstance(kind, str) else _KIND_NAMES[kind]
         return self._tables.objects[name].get(id)
 
@@ -206,12 +206,12 @@ class View:
         return self.get(Node, id)
 
     def is_ready(self, node_id: str) -> bool:
-        """Whether there is such a node, and its agent is heard."""
+        """Return whether the node exists and is Ready."""
         node = self.get(Node, node_id)
         return node is not None and node.status.state == NodeState.READY
 
     def hostname(self, node_id: str) -> str:
-        """The node's; its id where none is known."""
+        """Return the node's hostname, or its id if that is unknown."""
         node = self.get(Node, node_id)
         return (node.description.hostname if node is not None else "") or node_id
 
@@ -219,7 +219,7 @@ class View:
         return self.by_name(Service, name)
 
     def by_name(self, kind: type[ObjectT], name: str) -> ObjectT | None:
-        """The named service, network, volume, secret or config."""
+        """Return the service, network, volume, secret or config with this name."""
         id = self._tables.names.get((_KIND_NAMES[kind], name))
         return self.get(kind, id) if id else None
 
@@ -230,15 +230,15 @@ class View:
         return self._tables.tasks_by_node.get(node_id)
 
     def tasks_of_slot(self, task: Task) -> list[Task]:
-        """All tasks, live and ended, of the same slot (see `slot_key`)."""
+        """Return all tasks, live or finished, in the same slot (see `slot_key`)."""
         return self._tables.tasks_by_slot.get(slot_key(task))
 
     def tasks_in_slot(self, key: str) -> list[Task]:
-        """All tasks, live and ended, of the slot with this `slot_key`."""
+        """Return all tasks, live or finished, in the slot with this `slot_key`."""
         return self._tables.tasks_by_slot.get(key)
 
     def tasks_with_file(self, id: str) -> list[Task]:
-        """Tasks made from a spec that has the config or secret of this id."""
+        """Return the tasks whose spec uses the config or secret with this id."""
         return self._tables.tasks_by_file.get(id)
 
     def tasks_of_network(self, network_id: str) -> list[Task]:
@@ -254,11 +254,11 @@ class View:
         return self._tables.services_by_config.get(config_id)
 
     def services_with_volume(self, name: str) -> list[Service]:
-        """Services that mount the volume called `name`, or volumes of their slots that are called after it."""
+        """Return the services that mount the volume `name`, or per-slot volumes derived from it."""
         return self._tables.services_by_volume.get(name)
 
     def services_depending_on(self, name: str) -> list[Service]:
-        """Services whose depends_on names the service called `name`."""
+        """Return the services that list the service `name` in depends_on."""
         return self._tables.services_by_dependency.get(name)
 
 
@@ -268,13 +268,12 @@ _UNRECORDED = Cluster(id="")
 
 @dataclass(slots=True)
 class Plan:
-    """What a reconciler wants: objects to write, objects to remove, and when to ask again.
+    """A reconciler's result: objects to write, objects to delete, and when to run again.
 
-    `puts` holds whole objects made with `dataclasses.replace` from what the view showed (or new ones with a
-    fresh id); an object may appear once. `wake` maps a key to the Unix time at which the reconciler wants
-    to be asked about it again though nothing changed; the last answer for a key counts, so a key that was
-    asked about and is not in `wake` has no timer any more. One that was not asked about keeps an earlier time.
-    """
+    `puts` holds whole objects, made with `dataclasses.replace` from the view or new with a fresh id; each may appear
+    once. `wake` maps a key to the Unix time at which it is reconciled again even if nothing changes. The latest plan
+    for a key wins, so a planned key that is missing from `wake` loses its timer. A key that was not planned keeps an
+    earlier timer."""
 
     puts: list[Object] = field(default_factory=list[Object])
     deletes: list[Object] = field(default_factory=list[Object])
@@ -287,40 +286,39 @@ class Plan:
         self.deletes.append(obj)
 
     def wake_at(self, key: Key, when: float) -> None:
-        """Ask again about `key` at `when`, or earlier if an earlier time was said already."""
+        """Reconcile `key` again at `when`, unless an earlier time is already set."""
         self.wake[key] = min(when, self.wake.get(key, when))
 
 
 class Reconciler(Protocol):
-    """A pure decision: what is, what time it is, what to change. Keeps no state between calls except
-    caches that can be rebuilt from the view at any moment."""
+    """A pure function from the state and the time to changes. It keeps no state between calls, except caches that can
+    be rebuilt from the view at any time."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
-        """What `change` makes stale. Called for each change, by whomever, this reconciler's own included."""
+        """Return the keys that `change` affects. Called for every change, including this reconciler's own."""
         ...
 
     def everything(self, view: View) -> Iterable[Key]:
-        """All keys: asked for when a leader starts."""
+        """Return all keys. Called when a leader starts."""
         ...
 
     def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
-        """Decide about `keys` (sorted by the caller) at Unix time `now`."""
+        """Plan the changes for `keys` (sorted by the caller) at Unix time `now`."""
         ...
 
 
 class State:
-    """The objects as committed, and a staging area on top for one round.
+    """The committed objects, with a staging area on top for one round.
 
-    Staged changes are visible through `view` at once; `rollback` undoes them when the commit failed,
-    `settle` keeps them, with the revision they got.
-    """
+    Staged changes are immediately visible through `view`. `rollback` undoes them if the commit fails, and `settle`
+    keeps them with their new revision."""
 
     def __init__(self, ids: IdSource) -> None:
         self._ids = ids
         self.load((), 0)
 
     def load(self, objects: Iterable[Object], revision: int) -> None:
-        """Start from a listing, dropping what was there."""
+        """Replace the whole state with a listing from the store."""
         self._tables = Tables()
         self._undo: dict[tuple[Kind, str], Object | None] = {}
         self.view = View(self._tables, self._ids)
@@ -329,14 +327,15 @@ class State:
         self.revision = revision
 
     def stage(self, kind: Kind, id: str, after: Object | None) -> Changed | None:
-        """Show `after` (None: deleted) from now on; remembers what was committed before."""
+        """Stage `after` (None deletes the object), and remember the committed value for a rollback."""
         changed = self._tables.replace(kind, id, after)
         if changed is not None:
             self._undo.setdefault((kind, id), changed.before)
         return changed
 
     def staged(self) -> list[tuple[Kind, str, Object | None, Object | None]]:
-        """(kind, id, committed, staged) of all that is staged, in the order it was first staged."""
+        """Return (kind, id, committed, staged) for every staged object, in the order in which they were first
+        staged."""
         return [
             (kind, id, before, self._tables.objects[kind].get(id))
             for (kind, id), before in self._undo.items()
@@ -348,14 +347,14 @@ class State:
         return len(self._undo)
 
     def settle(self, written: Iterable[Object], revision: int) -> None:
-        """The staged changes were committed; `written` carries the objects with their new version."""
+        """Mark the staged changes as committed. `written` are the objects with their new versions."""
         for obj in written:
             self._tables.replace(kind_of(obj), obj.id, obj)
         self._undo.clear()
         self.revision = revision
 
     def rollback(self) -> None:
-        """Nothing of what is staged happened."""
+        """Undo all staged changes."""
         for (kind, id), before in reversed(self._undo.items()):
             self._tables.replace(kind, id, before)
         self._undo.clear()

@@ -1,4 +1,4 @@
-"""Where people open the page on a manager: as the cluster's settings say, from the moment that they do."""
+"""The web UI's listening socket on a manager, which follows changes of the cluster's settings."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ log = logging.getLogger(__name__)
 
 BACKLOG = 128
 AGAIN = 10.0
-"""Seconds until an address is tried again that another program has."""
+"""Seconds before retrying an address that another program uses."""
 
 Settings = tuple[str, str, bytes]
-"""Address, certificate and sealed key."""
+"""The address, the certificate and the encrypted key."""
 
 
 class PageSocket:
-    """Listens, and has the page served by a process of its own while somebody looks."""
+    """Listens for the web UI, and runs its server as a separate process while it has clients."""
 
     def __init__(self, config: NodeConfig, control: str, unseal: Callable[[bytes], bytes]) -> None:
-        """`control` is gRPC's name of this manager's control API."""
+        """`control` is the gRPC address of this manager's control API."""
         self._config = config
         self._control = control
         self._unseal = unseal
@@ -34,14 +34,14 @@ class PageSocket:
         self._changed = asyncio.Event()
 
     def follow(self, spec: ClusterSpec) -> None:
-        """Take over the cluster's settings."""
+        """Apply the cluster's settings."""
         wanted = (spec.ui_addr, spec.ui_cert, spec.ui_key)
         if wanted != self._wanted:
             self._wanted = wanted
             self._changed.set()
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Serve until cancelled."""
         while True:
             self._changed.clear()
             async with run_concurrently(self._serve(self._wanted)):
@@ -57,14 +57,14 @@ class PageSocket:
                 listening = _listen(address)
                 break
             except OSError as error:
-                log.error("the page is not served at %s: %s", address, error)
+                log.error("cannot serve the web UI at %s: %s", address, error)
             await asyncio.sleep(AGAIN)
-        log.info("the page is served at https://%s", address)
+        log.info("serving the web UI at https://%s", address)
         with listening:
             await serve("web.main", (self._config.state_dir, self._control), {"page": listening})
 
     def _keep_certificate(self, cert: str, key: bytes) -> None:
-        """On the tmpfs, where the process that serves the page finds it."""
+        """Write the certificate and key to the tmpfs, where the web UI's process reads them."""
         path = self._config.page_certificate
         if cert:
             write_private(path, self._unseal(key).rstrip() + b"\n" + cert.encode())

@@ -1,4 +1,4 @@
-"""Addresses, virtual IPs, published ports, subnets and network identifiers: who has what, and who is next."""
+"""Allocates IP addresses, virtual IPs, published ports, subnets and VXLAN network identifiers."""
 
 from manager.allocator.allocator import Allocator
 from manager.allocator.ports import check_ports, publishes

@@ -1,4 +1,4 @@
-"""IP addresses as integers, and what a network's pool offers."""
+"""IP addresses as integers, and the address range of a network's pool."""
 
 from __future__ import annotations
 
@@ -14,34 +14,34 @@ IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
 
 @lru_cache(maxsize=65536)
 def to_int(address: str) -> int:
-    """The number of an address, with or without prefix length. Raises ValueError when it is none."""
+    """Convert an address, with or without a prefix length, to an integer. Raises ValueError if it is invalid."""
     return int(ipaddress.ip_address(address.partition("/")[0]))
 
 
 def to_text(number: int, version: int) -> str:
-    """The address, as people write it."""
+    """Convert an integer to an address string."""
     if version == 4:
         return f"{number >> 24}.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
     return str(ipaddress.IPv6Address(number))
 
 
 def mac_of(number: int) -> str:
-    """The MAC address that belongs to an address: 02:42 and its last four bytes, as in Docker."""
+    """Derive a MAC address as Docker does: 02:42 followed by the address's last four bytes."""
     low = number & 0xFFFFFFFF
     return f"02:42:{low >> 24:02x}:{low >> 16 & 255:02x}:{low >> 8 & 255:02x}:{low & 255:02x}"
 
 
 @dataclass(frozen=True, slots=True)
 class Range:
-    """One pool of a network, in numbers."""
+    """One address pool of a network, as integers."""
 
     version: int
     prefix: int
     first: int
-    """Lowest address that is ever given out."""
+    """The lowest address that can be allocated."""
     last: int
     dynamic_first: int
-    """Lowest address given to those who ask for none in particular (`ip_range`)."""
+    """The lowest address that is allocated dynamically (`ip_range`)."""
     dynamic_last: int
     reserved: frozenset[int]
     """The gateway and the auxiliary addresses."""
@@ -56,8 +56,8 @@ class Range:
 
 @lru_cache(maxsize=4096)
 def range_of(pool: AllocatedPool, ip_range: str, aux: tuple[str, ...]) -> Range:
-    """The addresses of an allocated pool. In IPv4 the first and the last address of the subnet stand for
-    the subnet itself and for everyone on it; the next one is the gateway's, even where there is none."""
+    """Return the range of an allocated pool. IPv4 excludes the network and broadcast addresses. The first usable
+    address is reserved for the gateway, even if there is none."""
     subnet = ipaddress.ip_network(pool.subnet)
     base, top = int(subnet.network_address), int(subnet.broadcast_address)
     first = base + 1
@@ -77,7 +77,7 @@ def range_of(pool: AllocatedPool, ip_range: str, aux: tuple[str, ...]) -> Range:
 
 
 def ipam_of(pool: AllocatedPool, ipam: tuple[IpamPool, ...]) -> IpamPool:
-    """The entry of the network's spec that the pool was allocated for."""
+    """Return the entry of the network's spec that the pool was allocated for."""
     for entry in ipam:
         if entry.subnet and ipaddress.ip_network(entry.subnet, strict=False) == ipaddress.ip_network(
             pool.subnet

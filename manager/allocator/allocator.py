@@ -1,10 +1,8 @@
-"""The allocator: networks get subnets, services virtual IPs and ports, new tasks their addresses.
+"""The allocator gives networks their subnets, services their virtual IPs and ports, and new tasks their addresses.
 
-Keys: `("network", id)` allocates a network or deletes one that is to go, and looks again at what waited for
-it; `("service", id)` allocates a service's endpoint and then its NEW tasks, which move to PENDING;
-`("ports", "")` looks again at services that wait for a port. A task that cannot have what it needs stays NEW
-and says why in `status.err`.
-"""
+Its keys: `("network", id)` allocates a network or deletes a removed one, and retries what was waiting for it.
+`("service", id)` allocates a service's endpoint and then its NEW tasks, which become PENDING. `("ports", "")` retries
+the services that wait for a port. A task that cannot be allocated stays NEW, with the reason in `status.err`."""
 
 from __future__ import annotations
 
@@ -53,12 +51,12 @@ PORTS: Key = ("ports", "")
 
 
 class _NotYet(Exception):
-    """Why something cannot be allocated now; ends in a task's `status.err`."""
+    """Something cannot be allocated yet. The message becomes a task's `status.err`."""
 
 
 @dataclass(slots=True)
 class _Round:
-    """One call of `plan`: the view with what was decided so far on top."""
+    """The state of one `plan` call: the view, overlaid with the decisions so far."""
 
     view: View
     now: float
@@ -67,13 +65,13 @@ class _Round:
     services: dict[str, Service] = field(default_factory=dict[str, Service])
     ranges: dict[str, list[Range]] = field(default_factory=dict[str, list[Range]])
     full: dict[str, str] = field(default_factory=dict[str, str])
-    """Networks that had no address left for one task: the reason, for the next."""
+    """The networks that ran out of addresses, each with the error for later tasks."""
     reasons: dict[str, str] = field(default_factory=dict[str, str])
-    """Why networks have no subnet."""
+    """By network: why it has no subnet."""
     ingress_id: str | None = None
 
     def network(self, target: str) -> Network | None:
-        """By id, or by name for specs that did not go through the control API."""
+        """Find a network by id, or by name for specs that did not go through the control API."""
         found = self.networks.get(target) or self.view.get(Network, target)
         if found is None and (named := self.view.by_name(Network, target)) is not None:
             found = self.networks.get(named.id, named)
@@ -89,7 +87,7 @@ class _Round:
         return known
 
     def ingress(self) -> Network | None:
-        """The network that carries ingress ports, the oldest if a mistake made two."""
+        """Return the ingress network, or the oldest one if there are two by mistake."""
         if self.ingress_id is None:
             found = [n for n in self.view.networks() if n.spec.ingress and not n.pending_delete]
             self.ingress_id = _oldest_first(found)[0].id if found else ""
@@ -97,13 +95,13 @@ class _Round:
 
 
 class Allocator:
-    """The allocator as a Reconciler. `exclude` are subnets never to choose: the machines' own networks."""
+    """The allocator as a Reconciler. `exclude` lists the hosts' own subnets, which are never chosen."""
 
     def __init__(self, exclude: Sequence[str] = ()) -> None:
         self.ledger = Ledger()
         self._subnets = SubnetAllocator(exclude)
         self._blocked: dict[str, None] = {}
-        """Services whose endpoint could not be allocated; more than those does no harm."""
+        """The services whose endpoint could not be allocated. Extra entries are harmless."""
 
     # ------------------------------------------------------------------------------------------ what is stale
 
@@ -135,7 +133,8 @@ class Allocator:
         return keys
 
     def _freed(self, view: View, network_ids: Iterable[str]) -> list[Key]:
-        """The networks among these for which an address or a user less makes a difference."""
+        """Return keys for those of these networks where a freed address matters: something waits for one, or the
+        network is being removed."""
         waited_for = bool(self.ledger.new_services() or self._blocked)
         keys: list[Key] = []
         for id in network_ids:
@@ -225,7 +224,7 @@ class Allocator:
         self.ledger.assume("network", allocated)
 
     def _add_waiting(self, work: _Round, networks: Iterable[Network], services: dict[str, None]) -> None:
-        """Add the services that waited for one of the networks, or whose virtual IP on it is missing."""
+        """Add the services that were waiting for one of the networks, or that lack a virtual IP on it."""
         for id in dict.fromkeys((*self._blocked, *self.ledger.new_services())):
             services[id] = None
         allocated = [network for network in networks if network.id in work.networks]
@@ -243,13 +242,13 @@ class Allocator:
             self._plan_tasks(work, service_id, reasons.get(service_id, ""))
         for service in services:
             if service.spec.standalone:
-                self._connect_anew(work, service)
+                self._reconnect_standalone(work, service)
 
     # --------------------------------------------------------------------------------------------- services
 
     def _release(self, work: _Round, service: Service) -> None:
-        """Let go of the ports and virtual IPs that the spec does not ask for any more, before anybody asks
-        for new ones: so a port can move from one service to another in one round."""
+        """Release the ports and virtual IPs that the spec no longer requests. This runs before any allocation, so that
+        a port can move between services in one round."""
         endpoint = service.endpoint
         if endpoint is None:
             self._blocked.pop(service.id, None)
@@ -269,7 +268,7 @@ class Allocator:
             self.ledger.assume("service", work.services[service.id])
 
     def _plan_service(self, work: _Round, stored: Service) -> str:
-        """Allocate the endpoint; returns why it cannot be, or ""."""
+        """Allocate the service's endpoint. Returns the reason if that fails, otherwise ""."""
         service = work.services.get(stored.id, stored)
         reason = ""
         if not service.pending_delete:
@@ -293,7 +292,7 @@ class Allocator:
         return reason
 
     def _vip_networks(self, work: _Round, service: Service) -> list[Network]:
-        """The networks on which the service is to have a virtual IP."""
+        """Return the networks on which the service needs a virtual IP."""
         spec = service.spec
         if spec.endpoint.mode != "vip" or _no_networks(spec.task):
             return []
@@ -319,7 +318,7 @@ class Allocator:
         return Endpoint(spec=spec.endpoint, ports=ports, virtual_ips=tuple(vips))
 
     def _allocate_vips(self, work: _Round, service: Service, network: Network) -> list[VirtualIP]:
-        """One of each family that the network has."""
+        """Allocate one virtual IP for each address family of the network."""
         addresses, _ = self._take(work, network, (), ("service", service.id))
         return [VirtualIP(network_id=network.id, addr=address) for address in addresses]
 
@@ -347,14 +346,14 @@ class Allocator:
         if number is None:
             raise _NotYet(
                 f"every {wanted.protocol} port from {FIRST_AUTOMATIC_PORT} to {LAST_AUTOMATIC_PORT} is "
-                f"published: name a port for target {wanted.target_port}"
+                f"published: specify a published port for target {wanted.target_port}"
             )
         return replace(wanted, published_port=number)
 
     def _check_port(
         self, work: _Round, service: Service, port: PortConfig, rivals: Sequence[PortConfig]
     ) -> None:
-        """`rivals` are the service's own ports of that number and protocol."""
+        """Check a port for conflicts. `rivals` are the service's other ports with the same number and protocol."""
         if not port.published_port:
             return
         holder = self.ledger.port_holder(port, besides=service.id)
@@ -389,9 +388,9 @@ class Allocator:
                 work.plan.put(allocated)
                 self.ledger.assume("task", allocated)
 
-    def _connect_anew(self, work: _Round, service: Service) -> None:
-        """Give a container made by hand that runs its place on the networks that it was connected to meanwhile. What
-        cannot be had is left as it is: whoever asked for it is told."""
+    def _reconnect_standalone(self, work: _Round, service: Service) -> None:
+        """Allocate addresses for a running standalone container on the networks that it was newly connected to. If that
+        fails the task is unchanged, and the error is reported to the client that asked."""
         wishes = () if _no_networks(service.spec.task) else service.spec.task.networks
         for task in work.view.tasks_of_service(service.id):
             if not task.layer or is_new(task) or not holds_addresses(task):
@@ -437,7 +436,8 @@ class Allocator:
     ) -> tuple[NetworkAttachment, ...]:
         attachments: dict[str, NetworkAttachment] = {}
         service = work.view.get(Service, task.service_id)
-        one = task.slot <= 1 or (service is not None and service.replicas == 1)  # has the hardware address
+        # Only this task gets a fixed MAC address
+        one = task.slot <= 1 or (service is not None and service.replicas == 1)
         for wish in wishes:
             network = work.network(wish.target)
             if network is None:
@@ -457,8 +457,8 @@ class Allocator:
     def _take(
         self, work: _Round, network: Network, fixed: Sequence[str], owner: Owner
     ) -> tuple[list[str], int]:
-        """Hold an address of each pool of the network for the owner; returns them
-        as CIDRs, and the first as a number."""
+        """Reserve an address in each of the network's pools for the owner. Returns them as CIDRs, and the first as an
+        integer."""
         name = network.spec.name or network.id
         if _unallocated(network) and network.id not in work.reasons:
             self._plan_network(work, network)
@@ -486,7 +486,7 @@ class Allocator:
         if address is None:
             work.full[network.id] = (
                 f"network {network.spec.name or network.id} is full: no free address in {pool.subnet}; "
-                "remove tasks from it or use a network with a wider subnet"
+                "remove tasks from it or use a network with a larger subnet"
             )
             raise _NotYet(work.full[network.id])
         return address
@@ -521,7 +521,7 @@ def _no_networks(spec: TaskSpec) -> bool:
 
 
 def _same_wishes(before: Service | None, after: Service) -> bool:
-    """Whether nothing that the allocator reads of a service changed."""
+    """Return whether all service fields that the allocator reads are unchanged."""
     return (
         before is not None
         and before.spec.endpoint == after.spec.endpoint
@@ -548,8 +548,8 @@ def _still_good(work: _Round, vip: VirtualIP, network: Network | None) -> bool:
 
 
 def _in_use(view: View, network: Network) -> bool:
-    """Whether a service asks for the network, or a task that may have a container is on it. A node that is down holds
-    up no removal: what it was told to stop ends when it is back, network or not."""
+    """Return whether a service uses the network, or a task that may have a container is attached to it. A node that is
+    down does not block the removal, because it stops those tasks when it returns."""
     if view.services_on_network(network.id):
         return True
     return any(
@@ -559,7 +559,7 @@ def _in_use(view: View, network: Network) -> bool:
 
 
 def _fixed_addresses(ranges: Sequence[Range], fixed: Sequence[str], name: str) -> dict[int, int]:
-    """Which pool (by position) each address that was asked for belongs to."""
+    """Map each requested address to the position of its pool."""
     asked: dict[int, int] = {}
     for text in fixed:
         try:
@@ -569,6 +569,6 @@ def _fixed_addresses(ranges: Sequence[Range], fixed: Sequence[str], name: str) -
         position = next((i for i, pool in enumerate(ranges) if pool.holds(number)), None)
         if position is None:
             subnets = ", ".join(pool.subnet for pool in ranges)
-            raise _NotYet(f"address {text} does not lie in network {name} ({subnets})")
+            raise _NotYet(f"address {text} is not in network {name} ({subnets})")
         asked[position] = number
     return asked

@@ -1,9 +1,8 @@
-"""Who has which address, port and network identifier: an incremental cache over the view.
+"""An incremental cache of which object owns each address, port and VXLAN network identifier.
 
-There is no record of its own: an address is in use because a task or a service in the store says so. `note`
-marks an object as changed and `sync` makes the cache agree with the view, whatever happened in between (a
-round that was rolled back, changes told twice or in another order).
-"""
+Nothing is stored separately: an address is in use because a task or service in the store has it. `note` marks an object
+as changed, and `sync` updates the cache from the view. This is correct even after a rolled-back round, or changes that
+were reported twice or out of order."""
 
 from __future__ import annotations
 
@@ -23,34 +22,34 @@ PortKey = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class _Claims:
-    """What one object has."""
+    """The resources that one object owns."""
 
     addresses: tuple[tuple[str, int], ...] = ()
     """(network id, address)."""
     ports: tuple[PortConfig, ...] = ()
-    """Published by number, a service's only."""
+    """A service's published ports that have a number."""
     vni: int = 0
     new_of: str | None = None
-    """The service of a task that waits for addresses."""
+    """For a task that waits for addresses, its service's id."""
 
 
 NOTHING = _Claims()
 
 
 def is_new(task: Task) -> bool:
-    """Whether the task waits for the allocator."""
+    """Return whether the task is waiting for the allocator."""
     return task.status.state == TaskState.NEW and task.desired_state <= TaskState.COMPLETE
 
 
 def holds_addresses(task: Task) -> bool:
-    """A task's addresses are its own until its node reported that it ended, or until it is certain that it
-    will never be on one."""
+    """Return whether the task still owns its addresses: until its node reports that it has finished, or it is certain
+    never to be scheduled."""
     state = task.status.state
     return alive(state) and (state >= TaskState.ASSIGNED or task.desired_state <= TaskState.COMPLETE)
 
 
 def claims_of(obj: Object | None) -> _Claims:
-    """What the object has, as the store says it."""
+    """Return the resources that a stored object owns."""
     if isinstance(obj, Task):
         addresses: tuple[tuple[str, int], ...] = ()
         if obj.networks and holds_addresses(obj):
@@ -69,7 +68,7 @@ def claims_of(obj: Object | None) -> _Claims:
 
 
 class Ledger:
-    """The cache. Read it only after `sync` with the view of the moment."""
+    """The allocation cache. Call `sync` with the current view before reading it."""
 
     def __init__(self) -> None:
         self._view: View | None = None
@@ -90,11 +89,11 @@ class Ledger:
     # ------------------------------------------------------------------------------------ following the view
 
     def note(self, kind: Kind, id: str) -> None:
-        """The object changed in some way."""
+        """Mark an object as changed."""
         self._dirty[kind, id] = None
 
     def rebuild(self, view: View) -> None:
-        """Forget everything and read the view from the start."""
+        """Rebuild the cache from the view."""
         self._clear()
         self._view = view
         for network in view.networks():
@@ -105,8 +104,8 @@ class Ledger:
             self._add(("task", task.id), claims_of(task))
 
     def sync(self, view: View) -> None:
-        """Agree with `view`. First everything changed is taken out, then put in again: so an address that
-        went from one object to another is the second one's in the end, in whatever order they are seen."""
+        """Update the cache from `view`. All changed objects are removed before any is added again, so an address that
+        moved between objects ends up with its new owner in any order."""
         if self._view is not view:
             self.rebuild(view)
             return
@@ -117,7 +116,7 @@ class Ledger:
             self._add((kind, id), claims_of(view.get(kind, id)))
 
     def assume(self, kind: Kind, obj: Object) -> None:
-        """Count what a plan is about to say; checked against the view at the next `sync`."""
+        """Record an object as a plan is about to write it. The next `sync` checks it against the view."""
         owner = (kind, obj.id)
         self.let_go(owner)
         self._take_out(owner)
@@ -166,18 +165,18 @@ class Ledger:
         return self._vnis
 
     def new_services(self) -> list[str]:
-        """Services with tasks that wait for the allocator, sorted ("" for tasks without a service)."""
+        """Return the sorted ids of services with tasks that wait for the allocator ("" for tasks without a service)."""
         return sorted(self._new)
 
     def new_tasks(self, service_id: str) -> list[str]:
         return list(self._new.get(service_id, ()))
 
     def owner(self, network_id: str, number: int) -> Owner | None:
-        """Who has the address."""
+        """Return the owner of an address."""
         return self._addresses.get(network_id, {}).get(number)
 
     def port_holder(self, port: PortConfig, besides: str) -> str | None:
-        """The service other than `besides` with whose published port this one clashes."""
+        """Return a service other than `besides` whose published port conflicts with this one."""
         holders = self._ports.get((port.protocol, port.published_port), {})
         for service_id in sorted(holders):
             if service_id != besides and any(clash(port, other) for other in holders[service_id]):
@@ -187,7 +186,7 @@ class Ledger:
     # ---------------------------------------------------------------------------------------------- choosing
 
     def free_port(self, protocol: str, besides: Iterable[int]) -> int | None:
-        """A port of the automatic range that no service has, the next one round, or None."""
+        """Return the next free port of the automatic range, round-robin, or None."""
         size = LAST_AUTOMATIC_PORT - FIRST_AUTOMATIC_PORT + 1
         skip = set(besides)
         for step in range(size):
@@ -198,7 +197,7 @@ class Ledger:
         return None
 
     def free_address(self, network_id: str, pool: Range) -> int | None:
-        """An address of the pool that nobody has, the next one round, or None when all are taken."""
+        """Return the next free address of the pool, round-robin, or None if it is full."""
         used = self._addresses.setdefault(network_id, {})
         first, last = pool.dynamic_first, pool.dynamic_last
         cursor = self._cursor(network_id, pool, used)
@@ -219,17 +218,17 @@ class Ledger:
         return cursor if cursor <= pool.dynamic_last else pool.dynamic_first
 
     def hold(self, network_id: str, number: int, owner: Owner) -> None:
-        """Keep the address for `owner` until `assume` says what it got, or `let_go`."""
+        """Reserve the address for `owner` until `assume` or `let_go` is called."""
         self._addresses.setdefault(network_id, {})[number] = owner
         self._held.setdefault(owner, []).append((network_id, number))
 
     def let_go(self, owner: Owner) -> None:
-        """Drop what is held for `owner`."""
+        """Release the addresses that `hold` reserved for `owner`."""
         for network_id, number in self._held.pop(owner, ()):
             self._addresses[network_id].pop(number, None)
 
     def snapshot(self) -> object:
-        """A comparable value of all that is counted: two caches of the same view have equal ones."""
+        """Return the cache's contents as a comparable value. Two caches of the same view return equal values."""
         return (
             dict(self._claims),
             {id: dict(used) for id, used in self._addresses.items() if used},
@@ -240,7 +239,7 @@ class Ledger:
 
 
 def ranges_of(network: Network) -> list[Range]:
-    """The pools of a network, in numbers, IPv4 first."""
+    """Return a network's pools as integer ranges, IPv4 first."""
     ranges: list[Range] = []
     for pool in network.pools:
         ipam = ipam_of(pool, network.spec.ipam)

@@ -1,4 +1,4 @@
-"""Published ports: which clash, which the spec still asks for, and the check of the control API."""
+"""Published ports: conflicts, matching allocated ports to a spec, and the control API's check."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ LAST_AUTOMATIC_PORT = 32767
 
 
 def publishes(ports: Iterable[PortConfig]) -> bool:
-    """Whether one of the ports is for the routing mesh."""
+    """Return whether any of the ports is published in ingress mode."""
     return any(port.publish_mode == "ingress" for port in ports)
 
 
 def clash(one: PortConfig, other: PortConfig) -> bool:
-    """Whether two services cannot both have these. Both may publish a port in host mode: the scheduler keeps
-    their tasks on different nodes; an ingress port is its service's own on every node."""
+    """Return whether two services cannot both publish these ports. Both may use host mode, because the scheduler keeps
+    their tasks on different nodes; an ingress port belongs to one service on every node."""
     same = (one.published_port, one.protocol) == (other.published_port, other.protocol)
     ingress = "ingress" in (one.publish_mode, other.publish_mode)
     return same and bool(one.published_port) and ingress and not apart(one, other)
 
 
 def apart(one: PortConfig, other: PortConfig) -> bool:
-    """Whether they listen on different addresses of a node."""
+    """Return whether the ports are bound to different host addresses."""
     return bool(one.host_ip and other.host_ip) and one.host_ip != other.host_ip
 
 
 def answers(port: PortConfig, wish: PortConfig) -> bool:
-    """Whether `port` was chosen for a wish for any port."""
+    """Return whether `port` was allocated automatically for `wish`, which has no published port number."""
     return (
         not wish.published_port
         and wish.publish_mode == "ingress"
@@ -44,7 +44,7 @@ def answers(port: PortConfig, wish: PortConfig) -> bool:
 
 
 def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ...]:
-    """The allocated ports that the spec still asks for."""
+    """Return the allocated ports that the spec still requests."""
     wishes = Counter(spec.ports)
     kept: list[PortConfig] = []
     for port in endpoint.ports:
@@ -56,9 +56,8 @@ def still_wanted(spec: EndpointSpec, endpoint: Endpoint) -> tuple[PortConfig, ..
 
 
 def check_ports(view: View, service: Service) -> None:
-    """Whether the service can have the ports that its spec names: raises Conflict when another service of
-    the view wants or has one of them. To be asked when the view shows all that a request changes, so that
-    a port can move between services of one request."""
+    """Raise Conflict if another service requests or has one of this service's published ports. Call it after all of a
+    request's changes are staged, so that a port can move between services in one request."""
     wishes: dict[tuple[int, str], list[tuple[int, PortConfig]]] = {}
     for number, wanted in enumerate(service.spec.endpoint.ports):
         if wanted.published_port:

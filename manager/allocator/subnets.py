@@ -1,4 +1,4 @@
-"""Which subnet and which network identifier a network gets, and whether those that people ask for can be."""
+"""Allocates subnets and VXLAN network identifiers, and checks the subnets that users request."""
 
 from __future__ import annotations
 
@@ -19,40 +19,40 @@ from pyswarm.validation.lan_networks import lan_of
 FIRST_VNI = 4096
 LAST_VNI = (1 << 24) - 1
 IPV6_PREFIX = 64
-"""Prefix length of IPv6 subnets that are chosen here."""
+"""The prefix length of automatically chosen IPv6 subnets."""
 WIDE_PREFIX = 16
-"""Prefix length of the subnets that tasks of all services share: a /24 would hold 250 tasks of a whole cluster."""
+"""The prefix length of the subnets that all services share. A /24 would limit the whole cluster to about 250 tasks."""
 NODE_LOCAL_DRIVERS = frozenset({"host", "none", "null"})
-"""Networks of these drivers have no addresses of ours."""
+"""Networks with these drivers get no addresses."""
 
 
 @dataclass(frozen=True, slots=True)
 class Taken:
-    """A subnet that is in use, and by what, as people know it."""
+    """A subnet that is in use, and a description of its owner for error messages."""
 
     subnet: IPNetwork
     by: str
 
 
 def has_addresses(spec: NetworkSpec) -> bool:
-    """Whether networks of this driver get subnets and their tasks addresses."""
+    """Return whether the network gets a subnet, and its tasks addresses."""
     return spec.driver.name not in NODE_LOCAL_DRIVERS
 
 
 def has_vips(spec: NetworkSpec) -> bool:
-    """Whether services get an address on it. On the machines' own networks there is nobody to answer at one: there a
-    service's name stands for its tasks."""
+    """Return whether services get a virtual IP on the network. On macvlan and ipvlan networks nothing could serve one,
+    so a service's name resolves to its tasks."""
     return has_addresses(spec) and lan_of(spec.driver) is None
 
 
 def given_subnets(network: Network) -> list[Taken]:
-    """The subnets that the network has."""
+    """Return the network's allocated subnets."""
     label = f"network {network.spec.name or network.id}"
     return [Taken(ipaddress.ip_network(pool.subnet), label) for pool in network.pools]
 
 
 def _asked_subnets(network: Network) -> list[Taken]:
-    """The subnets that a network without any asks for; those that are none are left out."""
+    """Return the subnets that an unallocated network requests, skipping invalid ones."""
     label = f"network {network.spec.name or network.id}"
     asked: list[Taken] = []
     for pool in network.spec.ipam if not network.pools else ():
@@ -62,7 +62,7 @@ def _asked_subnets(network: Network) -> list[Taken]:
 
 
 def _excluded(exclude: Sequence[str]) -> list[Taken]:
-    return [Taken(ipaddress.ip_network(text, strict=False), "the machines' own network") for text in exclude]
+    return [Taken(ipaddress.ip_network(text, strict=False), "the hosts' own network") for text in exclude]
 
 
 def _off_limits(spec: NetworkSpec, exclude: Sequence[str]) -> list[Taken]:
@@ -72,7 +72,7 @@ def _off_limits(spec: NetworkSpec, exclude: Sequence[str]) -> list[Taken]:
 
 
 def connected_subnets(view: View) -> list[Taken]:
-    """What the nodes themselves are connected to."""
+    """Return the subnets that the nodes themselves are connected to."""
     return [
         Taken(ipaddress.ip_network(subnet, strict=False), f"node {node.description.hostname or node.id}")
         for node in view.nodes()
@@ -81,8 +81,8 @@ def connected_subnets(view: View) -> list[Taken]:
 
 
 def check_network(view: View, spec: NetworkSpec, *, exclude: Sequence[str] = ()) -> None:
-    """Whether a network of this spec can be made: raises Invalid when the spec is wrong in itself, Conflict
-    when it clashes with what is there. `exclude` are subnets that the cluster must not use."""
+    """Check that a network can be created. Raises Invalid if the spec is invalid, and Conflict if it conflicts with
+    existing networks. `exclude` lists subnets that the cluster must not use."""
     if not has_addresses(spec):
         return
     taken = [
@@ -99,8 +99,8 @@ def _check_overlap(subnet: IPNetwork, taken: Iterable[Taken], where: str) -> Non
     for other in taken:
         if other.subnet.version == subnet.version and other.subnet.overlaps(subnet):
             raise Conflict(
-                f"{where}: {subnet} overlaps {other.subnet} of {other.by}: "
-                f"choose another, or none to have one chosen"
+                f"{where}: {subnet} overlaps {other.subnet} of {other.by}: choose another subnet, or omit "
+                "it to get one automatically"
             )
 
 
@@ -110,15 +110,14 @@ def _check_ingress(view: View, spec: NetworkSpec) -> None:
     for network in view.networks():
         if network.spec.ingress and not network.pending_delete:
             raise Conflict(
-                f"network {spec.name}: {network.spec.name} is the ingress network already: remove it first"
+                f"network {spec.name}: {network.spec.name} is already the ingress network: remove it first"
             )
 
 
 class SubnetAllocator:
-    """Chooses subnets and network identifiers, going round so that what was just freed comes last.
+    """Chooses subnets and network identifiers round-robin, so that a freed one is reused last.
 
-    Where it stands is a cache: after a restart it goes on behind the highest in use.
-    """
+    Its position is only a cache: after a restart it continues after the highest one in use."""
 
     def __init__(self, exclude: Sequence[str] = ()) -> None:
         self._exclude = tuple(exclude)
@@ -126,12 +125,12 @@ class SubnetAllocator:
         self._last_vni = 0
 
     def forget(self) -> None:
-        """Go on behind the highest in use."""
+        """Reset the position, to continue after the highest one in use."""
         self._next.clear()
         self._last_vni = 0
 
     def vni(self, used: Iterable[int]) -> int:
-        """An identifier that no network has. Raises Conflict when all are taken."""
+        """Return an unused identifier. Raises Conflict if all are in use."""
         taken = set(used)
         behind = max(self._last_vni, max(taken, default=0), FIRST_VNI - 1) + 1
         for candidates in (range(behind, LAST_VNI + 1), range(FIRST_VNI, LAST_VNI + 1)):
@@ -149,10 +148,9 @@ class SubnetAllocator:
         cluster: ClusterSpec,
         connected: Sequence[Taken] = (),
     ) -> tuple[AllocatedPool, ...]:
-        """The pools of a network without any, beside all the others of `networks`. A subnet that was asked
-        for must not overlap one that another network has; one that is chosen keeps clear of those that are
-        only asked for, too, and where there is room of `connected`, which the nodes' own networks have.
-        Raises Invalid or Conflict with the reason why there can be none now."""
+        """Allocate the pools of a network, given all other `networks`. A requested subnet must not overlap an allocated
+        one. An automatic subnet also avoids the requested ones and, if there is room, the nodes' own (`connected`).
+        Raises Invalid or Conflict with the reason if that is not possible now."""
         spec = network.spec
         others = [other for other in networks if other.id != network.id]
         given = [taken for other in others for taken in given_subnets(other)]
@@ -170,13 +168,13 @@ class SubnetAllocator:
             else:
                 avoid = [*given, *(t for other in others for t in _asked_subnets(other))]
                 sources, prefix = tuple(cluster.default_address_pool), cluster.subnet_size
-                wide = min(prefix, WIDE_PREFIX) if _for_everybody(spec) else 0
+                wide = min(prefix, WIDE_PREFIX) if _is_shared(spec) else 0
                 if version == 6:
                     sources, prefix, wide = (*sources, _unique_local(cluster_id)), IPV6_PREFIX, 0
                 try:
                     clear = [*avoid, *machines, *connected]
                     subnet = self._choose(sources, version, prefix, clear, others, wide)
-                except Conflict:  # a route to all of 10.0.0.0/8 is no reason to have no network
+                except Conflict:  # a host route to all of 10.0.0.0/8 must not prevent creating networks
                     subnet = self._choose(sources, version, prefix, avoid, others, wide)
             gateway = "" if spec.internal else gateway or str(subnet[1])
             pools.append(AllocatedPool(subnet=str(subnet), gateway=gateway))
@@ -191,7 +189,8 @@ class SubnetAllocator:
         others: Sequence[Network],
         wide: int = 0,
     ) -> IPNetwork:
-        """With `wide`, a subnet of that prefix where the pool can spare it: no more than an eighth of it."""
+        """Choose a free subnet from `sources`. With `wide`, use that prefix length, but at most an eighth of the
+        pool."""
         for text in sources:
             source = ipaddress.ip_network(text, strict=False)
             if source.version != version:
@@ -214,14 +213,13 @@ class SubnetAllocator:
             text for text in sources if ipaddress.ip_network(text, strict=False).version == version
         )
         raise Conflict(
-            f"no free IPv{version} subnet of /{prefix} in the address pools ({listed or 'none'}): "
-            "remove a network, or give this one a subnet of its own"
+            f"no free IPv{version} subnet of /{prefix} in the address pools ({listed or 'none'}): remove a "
+            "network, or specify a subnet for this one"
         )
 
 
-def _for_everybody(spec: NetworkSpec) -> bool:
-    """Whether tasks of all services share the network: the routing mesh, and the network of services that name
-    none."""
+def _is_shared(spec: NetworkSpec) -> bool:
+    """Return whether all services share the network: ingress, and the default network."""
     return spec.ingress or spec.name == "bridge"
 
 
@@ -234,7 +232,7 @@ def _interval(subnet: IPNetwork) -> tuple[int, int]:
 
 
 def _behind_chosen(networks: Iterable[Network], source: IPNetwork) -> int:
-    """The address behind the highest subnet that was chosen from `source` so far."""
+    """Return the address after the highest subnet that was automatically chosen from `source`."""
     low, high = _interval(source)
     behind = low
     for network in networks:
@@ -248,7 +246,7 @@ def _behind_chosen(networks: Iterable[Network], source: IPNetwork) -> int:
 
 
 def _first_gap(source: IPNetwork, prefix: int, blocked: Sequence[tuple[int, int]], start: int) -> int | None:
-    """The first aligned subnet of that prefix length at or behind `start` that no interval touches."""
+    """Return the first aligned subnet with this prefix length, at or after `start`, that overlaps no interval."""
     size = 1 << (source.max_prefixlen - prefix)
     candidate = -(-start // size) * size
     for low, high in blocked:
@@ -260,6 +258,6 @@ def _first_gap(source: IPNetwork, prefix: int, blocked: Sequence[tuple[int, int]
 
 
 def _unique_local(cluster_id: str) -> str:
-    """The cluster's own /48 of fd00::/8 (RFC 4193), from its id so that every manager knows the same."""
+    """Return the cluster's /48 in fd00::/8 (RFC 4193), derived from its id so that all managers agree."""
     digest = hashlib.sha256(cluster_id.encode()).digest()[:5]
     return f"{ipaddress.IPv6Address(bytes([0xFD]) + digest + bytes(10))}/48"

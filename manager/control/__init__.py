@@ -1,1 +1,1 @@
-"""The control API: requests checked, understood and answered, by the leading manager."""
+"""The control API, which the leader serves: validating, applying and answering requests."""

@@ -1,8 +1,7 @@
-"""What users' requests mean for the desired state: specs in, objects to write out.
+"""Turns users' requests into changes of the desired state.
 
-Every function is a mutation's body: it reads the transaction's view, checks, and stages objects. Nothing here
-waits or does I/O, so a whole stack is one transaction: all of it is valid, or nothing changes.
-"""
+Each function runs inside a mutation: it reads the transaction's view, validates, and stages objects. Nothing here waits
+or does I/O, so a whole stack is one transaction: either all of it is valid, or nothing changes."""
 
 from __future__ import annotations
 
@@ -38,15 +37,15 @@ from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
 from pyswarm.validation import validate
 
 DEFAULT_NETWORK = "bridge"
-"""What services that name no network are on, so that they reach the outside as with docker."""
+"""The network for services that specify none, which gives them outbound access as in Docker."""
 
 
 # ---------------------------------------------------------------------------------------------- services
 
 
 def resolved(view: View, spec: ServiceSpec) -> ServiceSpec:
-    """The spec with names of networks, secrets and configs replaced by ids. Raises NotFound with every
-    name that does not exist."""
+    """Return the spec with the names of networks, secrets and configs replaced by ids. Raises NotFound, listing every
+    missing name."""
     missing: list[str] = []
     container = spec.task.container
     secrets = _resolve_files(view, Secret, container.secrets, missing)
@@ -84,16 +83,19 @@ def _resolve_networks(view: View, spec: ServiceSpec, missing: list[str]) -> tupl
         if network is None or network.pending_delete:
             missing.append(f"network {attachment.target} not found")
         elif network.spec.ingress:
-            missing.append(f"network {network.spec.name} is the routing mesh's own: publish a port instead")
+            missing.append(
+                f"network {network.spec.name} is the ingress network, which services cannot join directly: "
+                "publish a port instead"
+            )
         elif any(a.target == network.id for a in out):
-            missing.append(f"network {network.spec.name} is named twice")
+            missing.append(f"network {network.spec.name} is listed twice")
         else:
             out.append(replace(attachment, target=network.id))
     return tuple(out)
 
 
 class StillThere(Conflict):
-    """An object of that name is on its way out: when it is gone, the same request succeeds."""
+    """An object with that name is still being removed. The same request succeeds once it is gone."""
 
     def __init__(self, message: str, going: Service | Network) -> None:
         super().__init__(message)
@@ -105,14 +107,15 @@ class StillThere(Conflict):
 
 
 def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
-    """Conflict when the name or a published port is taken. `id` is for a create that may be repeated."""
+    """Create a service. Raises Conflict if its name or a published port is taken. `id` makes a repeated request
+    idempotent."""
     service = new_service(tx, spec, id)
     check_ports(tx.view, service)
     return service
 
 
 def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
-    """Without the look at the ports, which waits until all services of a request show theirs."""
+    """Create a service without checking its ports, which is done once all services of a request are staged."""
     validate.service(spec)
     check_free(tx.view, Service, spec.name)
     job = JobStatus(iteration=0, last_execution=tx.now) if spec.mode.kind in JOB_KINDS else None
@@ -122,8 +125,8 @@ def new_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
 
 
 def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, force: bool = False) -> Service:
-    """The service with its new spec. Where that says the same as the old one, the version alone is new: who sent it
-    sees that it was taken. Conflict when a port that it publishes is taken."""
+    """Update a service's spec. An unchanged spec still gets a new version, so that the client sees that it was
+    accepted. Raises Conflict if a published port is taken."""
     changed = changed_service(tx, service, spec, force=force)
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
@@ -180,7 +183,8 @@ def _respecified(
 
 
 def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
-    """The spec with the registry's login that the service has, unless it brings one, or names another registry."""
+    """Return the spec with the service's existing registry credentials, unless it has its own or uses another
+    registry."""
     if service is None or spec.task.registry_auth or not service.spec.task.registry_auth:
         return spec
     if registry_of(spec.task.container.image) != registry_of(service.spec.task.container.image):
@@ -189,7 +193,7 @@ def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
 
 
 def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
-    """The same with the login that the service had before its last update."""
+    """Like `with_login`, but with the credentials from before the service's last update."""
     service = view.by_name(Service, spec.name)
     if service is None or service.previous_spec is None:
         return spec
@@ -218,10 +222,10 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
 
 
 def rollback_service(tx: Transaction, service: Service) -> Service:
-    """Swap the spec with the previous one. NotFound when something that it names is gone, Conflict when a port
-    that it publishes is taken meanwhile."""
+    """Swap the spec with the previous one. Raises NotFound if that uses a removed object, and Conflict if one of its
+    published ports is now taken."""
     if service.previous_spec is None:
-        raise Invalid(f"service {service.spec.name} has no previous version to go back to")
+        raise Invalid(f"service {service.spec.name} has no previous version to roll back to")
     update = UpdateStatus(state="rollback_started", started_at=tx.now)
     update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
     update = replace(update, rollback_reason=update.reason)
@@ -248,7 +252,7 @@ def check_free(view: View, cls: type[Service | Network | Volume | Secret | Confi
 
 
 def _not_stopped(view: View, removed: Service | Network) -> list[str]:
-    """The tasks that a removal waits for, each with its node."""
+    """Describe the tasks that a removal is waiting for, each with its node."""
     service = isinstance(removed, Service)
     tasks = view.tasks_of_service(removed.id) if service else view.tasks_of_network(removed.id)
     holding = [(task, view.node(task.node_id)) for task in tasks if holds_resources(task)]
@@ -262,7 +266,8 @@ def _not_stopped(view: View, removed: Service | Network) -> list[str]:
 def update_labels(
     tx: Transaction, obj: Secret | Config, labels: Mapping[str, str], same: bool
 ) -> Secret | Config:
-    """Swarm's rule for secrets and configs; `same` says whether all but the labels is as it was."""
+    """Update the labels of a secret or config, the only change that Swarm allows. `same` is whether everything else is
+    unchanged."""
     if not same:
         what = type(obj).__name__.lower()
         raise Invalid(
@@ -276,7 +281,7 @@ def update_labels(
 def update_cluster(
     tx: Transaction, cluster: Cluster, spec: ClusterSpec, locked: Callable[[Cluster], Cluster]
 ) -> Cluster:
-    """`locked` gives the record the unlock key that its spec asks for."""
+    """Update the cluster's settings. `locked` adds or removes the unlock key to match the spec."""
     validate.cluster(spec)
     changed = locked(replace(cluster, spec=spec))
     tx.put(changed)

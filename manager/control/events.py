@@ -1,4 +1,4 @@
-"""The stream of events: what exists, what was committed lately, and each change as it is committed."""
+"""The event stream: existing objects, recent commits, and each new change as it is committed."""
 
 from __future__ import annotations
 
@@ -36,20 +36,20 @@ from pyswarm.transport.rpc import Peer
 EVENT_HISTORY = 2_000
 """Commits kept for `events --since` and for clients that reconnect."""
 EVENT_QUEUE = 2_000
-"""Commits held for a reader of events before it is cut off, so that it lists again."""
+"""Commits buffered for a slow subscriber before it is disconnected and must list again."""
 REPLAYED = 32
-"""Commits of the past that are told for one confirmed read."""
+"""Past commits replayed per linearizable read."""
 Commit = tuple[int, float, tuple[Changed, ...]]
 """Revision, Unix time and changes."""
 AT_ONCE = 250
-"""Objects that a reader of events is told of in one message."""
+"""Objects per message in a snapshot."""
 _NO_SPEC = TaskSpec()
 _SHOWN: tuple[Kind, ...] = ("service", "task", "node", "network", "volume", "secret", "config", "cluster")
-"""Kinds that events tell of."""
+"""The kinds of object that have events."""
 
 
 class Events:
-    """Tells each reader of the changes that they may see."""
+    """Sends each subscriber the changes that it may see."""
 
     def __init__(self, controller: Controller, clock: Clock) -> None:
         self._controller = controller
@@ -60,7 +60,7 @@ class Events:
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         if not self._controller.loaded.is_set():
-            return  # what a new leader finds is no event
+            return  # a new leader's initial load is not an event
         entry = (revision, self._clock.now(), tuple(changes))
         self._history.append(entry)
         for queue in tuple(self._subscribers):
@@ -113,7 +113,7 @@ class Events:
             while (entry := await queue.get()) is not None:
                 for message in await self._controller.read_latest(passed(entry)):
                     yield message
-            raise Unavailable("events were lost, since they were not read as fast as they came: begin anew")
+            raise Unavailable("events were lost, because they were not read fast enough: subscribe again")
         finally:
             self._subscribers.discard(queue)
 
@@ -147,8 +147,8 @@ class Events:
 
 
 def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:
-    """The kinds of object that a reader of events asks about: those that have every filter named. Raises Invalid
-    for a word that none knows."""
+    """Return the kinds of object to report: the `wanted` ones, or all that support every filter. Raises Invalid for an
+    unknown kind or filter."""
     chosen: list[Kind] = [query.kind_named(kind) for kind in sorted(wanted)]
     if chosen:
         for kind in chosen:
@@ -172,7 +172,7 @@ def _brief(obj: Object, view: View) -> Object:
 
 
 def in_parts(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[ListResponse]:
-    """Objects of one kind, many in each answer; the cluster's own record, which is one, is not among them."""
+    """Yield the objects of one kind in batches. The cluster record is skipped."""
     if kind == "cluster":
         return
     rest = iter(found)
@@ -184,7 +184,7 @@ def in_parts(view: View, kind: Kind, found: Iterable[Object]) -> Iterable[ListRe
 def matching(
     entry: Commit, kinds: Collection[Kind], filters: Sequence[Filter], view: View, access: Access, brief: bool
 ) -> list[EventMessage]:
-    """The events of one commit that pass the filters, of what somebody sees."""
+    """Return the events of one commit that match the filters and that the user may see."""
     revision, time, changes = entry
     passed = [
         changed
@@ -192,13 +192,13 @@ def matching(
         if kind_of(changed.obj) in kinds
         and access.sees(changed.obj)
         and query.matches(changed.obj, kind_of(changed.obj), filters, view)
-        and not _only_people(changed)
+        and not _only_users_changed(changed)
     ]
     return [event_of(changed, revision, time, view if brief else None) for changed in passed]
 
 
-def _only_people(changed: Changed) -> bool:
-    """Whether nothing of the cluster's record is another than the people in it."""
+def _only_users_changed(changed: Changed) -> bool:
+    """Return whether only the users changed in the cluster record."""
     before, after = changed.before, changed.after
     if not (isinstance(before, Cluster) and isinstance(after, Cluster)) or before.users == after.users:
         return False
@@ -206,7 +206,7 @@ def _only_people(changed: Changed) -> bool:
 
 
 def of_people(entry: Commit) -> list[EventMessage]:
-    """What a commit has changed of the people whom the cluster knows. That somebody signs in is none."""
+    """Return a commit's user events. Signing in is not an event."""
     revision, time, changes = entry
     events: list[EventMessage] = []
     for changed in changes:
@@ -228,7 +228,7 @@ def of_people(entry: Commit) -> list[EventMessage]:
 
 
 def event_of(changed: Changed, revision: int, time: float, brief: View | None = None) -> EventMessage:
-    """`brief`: the view to look up what is left out."""
+    """Convert a change to an event. With a view in `brief`, large fields that the client can look up are left out."""
     action = "create" if changed.before is None else "remove" if changed.after is None else "update"
     obj = changed.obj
     return EventMessage(

@@ -1,4 +1,4 @@
-"""Images of services: which login pulls them, which digest they are pinned to, and whether they exist at all."""
+"""Resolves services' images: their registry credentials, the digests they are pinned to, and whether they exist."""
 
 from __future__ import annotations
 
@@ -19,23 +19,23 @@ from pyswarm.specs import ServiceSpec, with_container
 from pyswarm.transport.rpc import Peer
 
 RESOLVE_TIMEOUT = 30.0
-"""Seconds for pinning one image to its digest."""
+"""The timeout in seconds for pinning one image to its digest."""
 BUILT_TIMEOUT = 5.0
-"""Seconds that a node has to say whether it has an image."""
+"""Seconds that a node has to report whether it has an image."""
 MOST_ASKED = 5
-"""Nodes that are asked whether they find an image that the leader's does not."""
+"""The most nodes that are asked to resolve an image that the leader's node cannot."""
 RESOLVES = 16
-"""Images that are looked up, and nodes that are asked, at the same time."""
+"""The most concurrent image lookups and node requests."""
 
 T = TypeVar("T")
 Command = Callable[[AsyncIterator[NodeCommand], Peer], AsyncIterator[NodeReply]]
 Key = tuple[str, str]
-"""An image as people wrote it, and the login for its registry."""
+"""An image name as the user wrote it, and the credentials for its registry."""
 
 
 class Images:
-    """Looks images up by way of the nodes' agents. What is read of the state needs no majority's word that this manager
-    leads: the commit that follows has it."""
+    """Looks up images through the nodes' agents. Its reads need not be linearizable, because the commit that follows
+    confirms leadership."""
 
     def __init__(self, controller: Controller, command: Command) -> None:
         self._controller = controller
@@ -44,9 +44,9 @@ class Images:
     async def pinned(
         self, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """The specs with their images pinned to digests, and a warning for each that could not be: with `keep`, a
-        service whose image has the same name as before stays at the digest that it has. Raises Invalid when an image
-        does not exist that is to replace one which runs."""
+        """Return the specs with their images pinned to digests, and a warning for each image that could not be
+        resolved. With `keep`, such a service keeps its current digest if its image name is unchanged. Raises Invalid if
+        a missing image would replace a running one."""
         if resolve == "never":
             return list(specs), []
         services = await self._controller.read(lambda view: _services(view, specs))
@@ -59,8 +59,8 @@ class Images:
         stays = former if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not stays.get(spec.name)], failures)
         warnings = [
-            f"image {image} could not be resolved to a digest: services that have it keep theirs, and for others each "
-            f"node will use what it has or can pull ({answer})"
+            f"image {image} could not be resolved to a digest: services that already use it keep their "
+            f"digest, and for the others each node will use its local image or pull one ({answer})"
             for (image, _), answer in failures.items()
         ]
         return [_with_pin(spec, pins.get(_key(spec)) or stays.get(spec.name, "")) for spec in specs], warnings
@@ -68,7 +68,7 @@ class Images:
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
     ) -> None:
-        """A task that runs is not stopped for an image that nobody can find."""
+        """Raise Invalid instead of stopping running tasks for an image that no node can find."""
         doubtful = [spec for spec in specs if _key(spec) in failures]
         places = await self._controller.read(lambda view: {s.name: _places(view, s) for s in doubtful})
         running = [spec for spec in doubtful if places[spec.name]]
@@ -85,8 +85,8 @@ class Images:
             )
 
     async def _found(self, key: Key, places: Sequence[str]) -> bool:
-        """Whether any node has the image, or one of those where the service runs finds it at the registry, which the
-        leader's node may not reach."""
+        """Return whether any node has the image, or one of the service's nodes finds it in the registry, which the
+        leader's node may be unable to reach."""
         image, auth = key
         nodes = await self._controller.read(_ready)
         answers = await asyncio.gather(
@@ -103,16 +103,17 @@ class Images:
         return dict(zip(keys, answers, strict=True))
 
     async def _digest(self, image: str, auth: str) -> str | PyswarmError:
-        """`name:tag@sha256:...`: of the image that was last given that name on a manager's node, else as the leader's
-        node finds it at the registry."""
+        """Return `name:tag@sha256:...` for the image most recently tagged with that name on a manager, or else as the
+        leader's node resolves it in the registry."""
         if builds := await self._builds(image):
             return max(builds)[1]
         answer = await self._asked("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
         return answer if isinstance(answer, PyswarmError) else answer["pinned"]
 
     async def _builds(self, image: str) -> list[tuple[float, str]]:
-        """Since when it has its name and its pinned name, from each manager's node that has it: people build on the
-        manager that they are connected to, and it need not lead. With one manager, its own lookup does it."""
+        """Return (time tagged, pinned name) from each manager's node that has the image. Users build on the manager
+        that they are connected to, which need not be the leader. With a single manager, the normal lookup covers
+        this."""
 
         def managers(view: View) -> list[str]:
             return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]
@@ -136,7 +137,7 @@ class Images:
     async def _asked(
         self, node_id: str, question: NodeRequest[Answer], seconds: float
     ) -> Answer | PyswarmError:
-        """A node's answer, or why there is none; "" is the leader's node."""
+        """Send a request to a node ("" for the leader's), and return its result or the error."""
         try:
             async with asyncio.timeout(seconds):
                 async for reply in self._command(_once(question.command(node_id, eof=False)), Peer("admin")):
@@ -166,7 +167,7 @@ async def _once(command: NodeCommand) -> AsyncIterator[NodeCommand]:
 
 
 def _services(view: View, specs: Sequence[ServiceSpec]) -> Mapping[str, Service]:
-    """The services that there are already, by name."""
+    """Return the services that already exist, by name."""
     found = {spec.name: view.by_name(Service, spec.name) for spec in specs}
     return {name: service for name, service in found.items() if service is not None}
 
@@ -176,7 +177,7 @@ def _ready(view: View) -> list[str]:
 
 
 def _places(view: View, spec: ServiceSpec) -> list[str]:
-    """The nodes where tasks of the service run."""
+    """Return the nodes on which the service has running tasks."""
     service = view.by_name(Service, spec.name)
     tasks = view.tasks_of_service(service.id) if service is not None else ()
     return sorted({task.node_id for task in tasks if task.status.state == TaskState.RUNNING})
@@ -192,7 +193,7 @@ def _must_pin(spec: ServiceSpec, resolve: str, former: str) -> bool:
 
 
 def _former_pin(spec: ServiceSpec, service: Service | None) -> str:
-    """The pinned image that the service has, when the name that people wrote is still the same; else ""."""
+    """Return the service's pinned image if the spec has the same image name, otherwise ""."""
     image = spec.task.container.image
     current = service.spec.task.container.image if service is not None else ""
     return current if "@" in current and "@" not in image and current.partition("@")[0] == image else ""

@@ -1,8 +1,7 @@
-"""Logs of services and tasks: asked of every node that has some, put together in one stream.
+"""Collects the logs of services and tasks from their nodes into one stream.
 
-A node that cannot be reached costs its own lines and a warning, never the stream. Without --follow the lines
-of all tasks come in order of time; with it, as they arrive.
-"""
+An unreachable node produces a warning, and the stream continues without its lines. Without --follow, the lines of all
+tasks are sorted by time; with it, they are sent as they arrive."""
 
 from __future__ import annotations
 
@@ -21,13 +20,14 @@ from pyswarm.logs.batches import merged
 from pyswarm.objects import Node, Object, Service, Task, TaskState
 
 QUEUE = 1_000
-"""Lines that are held for a slow reader."""
+"""Lines buffered for a slow reader."""
 BATCHES = 8
-"""The same for messages of many lines: up to a quarter of a mebibyte each."""
+"""Batches of lines buffered for a slow reader, each up to 256 KiB."""
 
 
 Seen = Callable[[View], Callable[[Object], bool]]
-"""Which objects are there for who asks; found anew for each question, since it may change."""
+"""Returns a test for the objects that the caller may see. It is called for each read, because permissions can
+change."""
 
 
 def everything(view: View) -> Callable[[Object], bool]:
@@ -38,8 +38,8 @@ def everything(view: View) -> Callable[[Object], bool]:
 async def stream_logs(
     controller: Controller, broker: LogBroker, request: LogsRequest, seen: Seen = everything
 ) -> AsyncIterator[LogMessage]:
-    """The log lines that `request` asks for, of tasks that are `seen`. Raises NotFound for a service or task that does
-    not exist."""
+    """Yield the requested log lines of the tasks that pass `seen`. Raises NotFound if a service or task does not
+    exist."""
     await controller.read(lambda view: _check(view, request, seen(view)))
     source = Source(controller, broker, request, seen)
     async with contextlib.aclosing(source.follow() if request.follow else source.once()) as lines:
@@ -60,7 +60,7 @@ def _check(view: View, request: LogsRequest, seen: Callable[[Object], bool]) -> 
 
 
 def chosen(view: View, request: LogsRequest) -> list[Task]:
-    """The tasks asked for that have been on a node, oldest first."""
+    """Return the requested tasks that have been assigned to a node, oldest first."""
     tasks = [t for ref in request.services for t in view.tasks_of_service(ref)]
     tasks += [t for ref in request.tasks if (t := view.get(Task, ref)) is not None]
     tasks += [t for ref in request.nodes for t in view.tasks_of_node(ref)]
@@ -72,7 +72,7 @@ def chosen(view: View, request: LogsRequest) -> list[Task]:
 
 @dataclass(slots=True)
 class Source:
-    """One request's lines."""
+    """The source of log lines for one request."""
 
     controller: Controller
     broker: LogBroker
@@ -99,11 +99,11 @@ class Source:
 
     @property
     def _depth(self) -> int:
-        """Messages that are held for a slow reader."""
+        """The number of messages buffered for a slow reader."""
         return BATCHES if self.request.batches else QUEUE
 
     async def once(self) -> AsyncGenerator[LogMessage]:
-        """What there is, merged by time."""
+        """Yield the existing lines, merged by time."""
         tasks = await self._chosen()
         streams = [self._of_node(node_id, its) for node_id, its in by_node(tasks).items()]
         async with contextlib.aclosing(merged(streams)) as messages:
@@ -116,7 +116,7 @@ class Source:
         )
 
     async def follow(self) -> AsyncGenerator[LogMessage]:
-        """What there is and what comes, tasks that start later too."""
+        """Yield existing and new lines, including those of tasks that start later."""
         lines: asyncio.Queue[LogMessage | None] = asyncio.Queue(self._depth)
         changed = asyncio.Event()
         changed.set()
@@ -143,8 +143,8 @@ class Source:
         lines: asyncio.Queue[LogMessage | None],
         readers: Background,
     ) -> None:
-        """Read the logs of tasks as they start; ends the lines when this manager does not lead any more. A node
-        that is asked before it has made the container answers that there are no lines, and is done."""
+        """Start reading each task's logs once it is starting; a node that is asked earlier would return nothing and
+        finish. Ends the stream when this manager is no longer the leader."""
         seen: set[str] = set()
         while True:
             await changed.wait()
@@ -169,7 +169,7 @@ class Source:
 
 
 def by_node(tasks: Sequence[Task]) -> dict[str, list[Task]]:
-    """Tasks grouped by the node they are on, in the order of the tasks."""
+    """Group tasks by node, keeping their order."""
     nodes: dict[str, list[Task]] = {}
     for task in tasks:
         nodes.setdefault(task.node_id, []).append(task)
@@ -177,7 +177,7 @@ def by_node(tasks: Sequence[Task]) -> dict[str, list[Task]]:
 
 
 def labelled(message: LogMessage, tasks: Mapping[str, Task]) -> LogMessage:
-    """With the names that an agent leaves out."""
+    """Add the service, slot and node, which the agent leaves out."""
     task = tasks.get(message.task_id)
     if task is None:
         return message

@@ -1,4 +1,4 @@
-"""Nodes that go, or become others: the managers have to stay able to agree."""
+"""Updates and removes nodes while protecting the managers' quorum."""
 
 from __future__ import annotations
 
@@ -34,9 +34,7 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
     if node.spec.role == "manager":
         check_quorum_without(tx.view, node)
     if node.status.state == NodeState.READY and not force:
-        raise Conflict(
-            f"node {name} is not down: let it leave (`pyswarm leave` there) or remove it with --force"
-        )
+        raise Conflict(f"node {name} is not down: run `pyswarm leave` on it, or remove it with --force")
     for task in tx.view.tasks_of_node(node.id):
         if task.status.state < TaskState.COMPLETE:
             status = replace(task.status, state=TaskState.ORPHANED, timestamp=tx.now, message="node removed")
@@ -51,12 +49,12 @@ def remove_node(tx: Transaction, node: Node, *, force: bool) -> None:
 
 
 def check_quorum_without(view: View, leaving: Node) -> None:
-    """That the managers go on when one is demoted. Raises Conflict with the reason why they would not."""
+    """Raise Conflict if demoting this manager would leave no manager or no quorum."""
     name = query.display_name(leaving)
     others = [n for n in view.nodes() if n.spec.role == "manager" and n.id != leaving.id]
     staying = [n for n in others if n.manager_status is not None and n.manager_status.raft_id]
     if others and (leaving.manager_status is None or not leaving.manager_status.raft_id):
-        return  # it is no member (yet)
+        return  # it is not a Raft member (yet)
     if not staying:
         raise Conflict(f"node {name} is the last manager of the cluster: promote another one first")
     well = [
@@ -65,6 +63,6 @@ def check_quorum_without(view: View, leaving: Node) -> None:
     if 2 * len(well) <= len(staying):
         lost = ", ".join(sorted(query.display_name(n) for n in staying if n not in well))
         raise Conflict(
-            f"without node {name} the managers would have no quorum: of the {len(staying)} that stay only "
-            f"{len(well)} can be reached (not: {lost}): bring those back, or demote them first"
+            f"without node {name} the managers would have no quorum: of the {len(staying)} remaining, only "
+            f"{len(well)} can be reached (unreachable: {lost}): bring those back, or demote them first"
         )

@@ -1,4 +1,4 @@
-"""Finding objects: by id, name or beginning of an id, and by `--filter`s, as docker's commands do. Pure."""
+"""Finds objects by id, name, id prefix or `--filter`, as Docker's commands do. Pure."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ Matcher = Callable[[Object, str, View], bool]
 
 
 def kind_named(name: str) -> Kind:
-    """The kind called `name`; Invalid for any other word."""
+    """Return the kind with this name. Raises Invalid if there is none."""
     for kind in KINDS:
         if kind == name:
             return kind
@@ -42,7 +42,7 @@ def kind_named(name: str) -> Kind:
 
 
 def objects(view: View, kind: Kind) -> list[Object]:
-    """All objects of a kind."""
+    """Return all objects of a kind."""
     match kind:
         case "service":
             return list(view.services())
@@ -63,13 +63,13 @@ def objects(view: View, kind: Kind) -> list[Object]:
 
 
 def removed(obj: Object) -> bool:
-    """Whether it was removed, and its record stays only until the nodes have ended what is left of it. Nobody finds or
-    lists it any more."""
+    """Return whether the object was removed, and its record remains only until the nodes have cleaned up. Lookups and
+    lists skip such objects."""
     return isinstance(obj, (Service, Network)) and obj.pending_delete
 
 
 def display_name(obj: Object) -> str:
-    """The name a person knows the object by."""
+    """Return the name by which users know the object."""
     if isinstance(obj, Node):
         return obj.spec.name or obj.description.hostname
     if isinstance(obj, Task):
@@ -78,13 +78,11 @@ def display_name(obj: Object) -> str:
 
 
 def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lambda obj: True) -> Object:
-    """Exactly one object, of those that are `seen` and not removed: by full id, then by name, then by the beginning of
-    its id.
+    """Find exactly one object that passes `seen` and is not removed: by full id, then by name, then by id prefix.
 
-    Raises NotFound, or Conflict when several match.
-    """
+    Raises NotFound, or Conflict if several match."""
     if not ref:
-        raise Invalid(f"name a {kind}: its name or id is empty")
+        raise Invalid(f"the {kind} name or id is empty")
     exact = view.get(kind, ref)
     if exact is not None and seen(exact) and not removed(exact):
         return exact
@@ -94,7 +92,7 @@ def find(view: View, kind: Kind, ref: str, seen: Callable[[Object], bool] = lamb
     everything = [each for each in objects(view, kind) if seen(each) and not removed(each)]
     for matches in (
         _up([o for o in everything if display_name(o) == ref or (isinstance(o, Task) and o.name == ref)]),
-        [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # nobody is shown those ids
+        [o for o in everything if kind != "volume" and o.id.startswith(ref)],  # users never see volume ids
     ):
         live = _live(matches)
         if len(live) == 1:
@@ -110,7 +108,7 @@ def _up(namesakes: list[Object]) -> list[Object]:
 
 
 def _live(matches: list[Object]) -> list[Object]:
-    """Narrow down several matches to the tasks that are meant to run."""
+    """Narrow several matching tasks down to those that are meant to run."""
     if len(matches) > 1:
         running = [o for o in matches if not isinstance(o, Task) or o.desired_state <= TaskState.RUNNING]
         return running or matches
@@ -212,7 +210,7 @@ def _desired_state(obj: Object, value: str, view: View) -> bool:
     if not isinstance(obj, Task):
         return False
     wanted = TaskState[value.upper()]
-    if wanted == TaskState.RUNNING:  # those that are to run later count too
+    if wanted == TaskState.RUNNING:  # includes tasks that will run later
         return obj.desired_state <= wanted
     return obj.desired_state == wanted
 
@@ -235,7 +233,7 @@ def _network_type(obj: Object, value: str, view: View) -> bool:
 
 
 def in_use(obj: Object, view: View) -> bool:
-    """Whether a service or a task still needs the network, secret, config or volume."""
+    """Return whether a service or task still needs the network, secret, config or volume."""
     if isinstance(obj, Network):
         return bool(view.services_on_network(obj.id) or view.tasks_of_network(obj.id))
     if isinstance(obj, Volume):
@@ -306,12 +304,11 @@ _FILTERS: Mapping[Kind, Mapping[str, Matcher]] = {
 
 
 _ALL = ("label", "node.label")
-"""Keys of which an object has to match every value that is given."""
+"""The filter keys for which an object must match all given values."""
 
 
 def matches(obj: Object, kind: Kind, filters: Sequence[Filter], view: View) -> bool:
-    """Whether an object passes every key of the filters: by any of the values given for the key, and by all of
-    them for labels."""
+    """Return whether an object matches every filter key: any of the key's values, or all of them for labels."""
     return _passing(kind, filters, view)(obj)
 
 
@@ -328,7 +325,7 @@ def _passing(kind: Kind, filters: Sequence[Filter], view: View) -> Callable[[Obj
 
 
 def here(filters: Sequence[Filter], node_id: str) -> tuple[Filter, ...]:
-    """The filters with the id of the manager that is asked for `node=self`."""
+    """Return the filters with `node=self` replaced by the id of the manager that received the request."""
     return tuple(
         replace(each, value=node_id) if (each.key, each.value) == ("node", "self") else each
         for each in filters
@@ -336,12 +333,12 @@ def here(filters: Sequence[Filter], node_id: str) -> tuple[Filter, ...]:
 
 
 def has_filter(kind: Kind, key: str) -> bool:
-    """Whether objects of the kind can be filtered by `key`."""
+    """Return whether objects of the kind can be filtered by `key`."""
     return key in _FILTERS[kind]
 
 
 def check_filters(kind: Kind, filters: Sequence[Filter]) -> None:
-    """Raise Invalid for a key that the kind does not have."""
+    """Raise Invalid for a filter key that the kind does not support."""
     for item in filters:
         if not has_filter(kind, item.key):
             known = ", ".join(_FILTERS[kind]) or "there are none"
@@ -349,13 +346,13 @@ def check_filters(kind: Kind, filters: Sequence[Filter]) -> None:
 
 
 def select(view: View, kind: Kind, filters: Sequence[Filter]) -> list[Object]:
-    """The objects that pass, removed ones too, in the order in which people expect them."""
+    """Return the matching objects, including removed ones, in display order."""
     found = _candidates(view, kind, filters)
     return sorted(filter(_passing(kind, filters, view), found) if filters else found, key=_order)
 
 
 def _candidates(view: View, kind: Kind, filters: Sequence[Filter]) -> Sequence[Object]:
-    """All that can pass: the tasks of services that are named by their ids are known without a look at the others."""
+    """Return the objects that could match. Tasks filtered by service id come from an index, without a scan."""
     ids = {each.value for each in filters if kind == "task" and each.key == "service"}
     if ids and all(view.get(Service, id) and not view.by_name(Service, id) for id in ids):
         return [task for id in ids for task in view.tasks_of_service(id)]
@@ -368,20 +365,20 @@ def counts(view: View, service: Service) -> TaskCounts:
 
 
 PAGE = 5_000
-"""Objects of one answer: each has a few kilobytes."""
+"""Objects per response. Each is a few kilobytes."""
 FILES = 20
-"""Configs of one answer: each may have a mebibyte."""
+"""Configs per response. Each can be up to 1 MiB."""
 
 
 def page(found: Sequence[Object], kind: Kind, after: str | None) -> tuple[Sequence[Object], str]:
-    """The part of a list, in its order, that comes `after` what an earlier part has answered, and where the next one
-    begins; see ListRequest. What comes and goes between two parts is in its place, or is not there."""
+    """Return the page of a sorted list that follows the cursor `after`, and the cursor for the next page (see
+    ListRequest). An object created or removed between pages appears in its sorted position or not at all."""
     if after is None:
         return found, ""
     try:
         start = bisect_right(found, tuple(json.loads(after)), key=_order) if after else 0
     except (ValueError, TypeError):
-        raise Invalid(f"{after!r} is not where a part of a list begins") from None
+        raise Invalid(f"{after!r} is not a valid page cursor") from None
     part = found[start : start + (FILES if kind == "config" else PAGE)]
     more = start + len(part) < len(found)
     return part, json.dumps(_order(part[-1])) if more else ""

@@ -1,4 +1,4 @@
-"""What may be removed, and what has to go first."""
+"""Removes objects, unless something still uses them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from pyswarm.status.data_loss import node_to_remove
 
 
 def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
-    """Remove one object; Conflict says what still uses it."""
+    """Remove one object. Raises Conflict, naming what still uses it."""
     obj = query.find(tx.view, kind, node_to_remove(tx.view.nodes(), ref) if kind == "node" else ref)
     match obj:
         case Service():
@@ -44,7 +44,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
         case Task():
             raise Invalid(f"task {ref}: tasks are removed by scaling or removing their service")
         case Cluster():
-            raise Invalid("the cluster ends when its last manager leaves: `pyswarm leave --force`")
+            raise Invalid("the cluster is removed when its last manager leaves: `pyswarm leave --force`")
         case Secret() | Config() | Volume():
             _refuse_in_use(tx.view, obj)
             tx.delete(obj)

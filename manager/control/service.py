@@ -1,9 +1,8 @@
-"""The Control service on the leading manager: requests in, objects, events, logs and streams out.
+"""The Control service, which the leader serves: objects, events, logs and streams.
 
-Reads answer from the leader's state, which holds every acknowledged write (the leader is the only writer and
-applies a commit before it acknowledges it), so they are linearizable as long as its fence holds; writes go
-through the controller and are acknowledged once committed to Raft.
-"""
+Reads are answered from the leader's state. The leader is the only writer and applies a commit before acknowledging it,
+so reads are linearizable as long as its fence holds. Writes go through the controller and are acknowledged once
+committed to Raft."""
 
 from __future__ import annotations
 
@@ -92,16 +91,16 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 REMOVAL_WAIT = 60.0
-"""Seconds that a request waits for a name whose owner is being removed."""
+"""Seconds that a request waits for a name to be freed by an object that is being removed."""
 FIGURES_PERIOD = 5.0
-"""Seconds between the figures of what tasks use: agents report them as often."""
+"""Seconds between resource usage updates, the same interval at which agents report."""
 
 _CREATED: tuple[Kind, ...] = ("service", "network", "volume", "secret", "config")
 
 
 @dataclass(frozen=True, slots=True)
 class ManagerInfo:
-    """What the manager's process knows of itself."""
+    """Information and callbacks that the manager process provides."""
 
     node_id: str
     node_addr: str
@@ -113,20 +112,20 @@ class ManagerInfo:
     state_dir: str
     run_dir: str
     tokens: Callable[[Cluster], tuple[str, str]]
-    """The worker's and the manager's token of a cluster, as people pass them to `join`."""
+    """Returns a cluster's worker and manager join tokens, as passed to `join`."""
     rotate: Callable[[Cluster, RotateRequest], Cluster]
     sign_client: Callable[[Cluster, str, str], str]
     """Cluster, name and request (PEM) -> an administrator's certificate (PEM)."""
     sign_user: Callable[[Cluster, str, str], str]
-    """The same for the user with this id."""
+    """The same, for the user with this id."""
     trust: Callable[[Cluster], str]
-    """The roots (PEM) to trust now."""
+    """Returns the currently trusted roots (PEM)."""
     begin_rotation: Callable[[Cluster, RotateCARequest], Cluster]
-    """The record with a new root CA beside the present one. May block for seconds."""
+    """Returns the cluster record with a new root CA next to the current one. May block for seconds."""
     locked: Callable[[Cluster, bool], Cluster]
-    """The record with an unlock key if its spec asks for one, a new one if the flag says so."""
+    """Returns the cluster record with an unlock key if autolock is on, and a new key if the flag is set."""
     unlock_key: Callable[[Cluster], str]
-    """As people write it; "" without autolock."""
+    """Returns the unlock key as text, or "" without autolock."""
 
 
 class Control:
@@ -163,8 +162,8 @@ class Control:
         )
 
     def _as(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
-        """The mutation in somebody's name: it raises PermissionDenied, and nothing has happened, when it has changed
-        what they may not."""
+        """Wrap a mutation to run as the caller. If it makes a change that they may not, it raises PermissionDenied and
+        has no effect."""
 
         def judged(tx: Transaction) -> T:
             access = self._access(tx.view, peer)
@@ -241,7 +240,7 @@ class Control:
     async def create(self, request: CreateRequest, peer: Peer) -> ObjectBox:
         spec = request.spec
         if spec.service is not None:
-            validate.service(spec.service)  # before anybody is asked for its image
+            validate.service(spec.service)  # before its image is looked up
             pinned, _ = await self._pinned(peer, [spec.service], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         id = _id_for(request.idempotency_key)
@@ -250,8 +249,8 @@ class Control:
     async def _pinned(
         self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """See `Images.pinned`. It asks with the logins of the services of these names: so not at all where one is
-        somebody else's, and the request is going to be refused."""
+        """See `Images.pinned`. The lookup uses the existing services' credentials, so it is skipped if the caller does
+        not own one of them; that request is refused later anyway."""
 
         def theirs(view: View) -> bool:
             found = filter(None, (view.service_named(spec.name) for spec in specs))
@@ -261,8 +260,8 @@ class Control:
         return await self._images.pinned(specs, resolve if allowed else "never", keep=keep)
 
     async def _when_free(self, mutation: Callable[[Transaction], T]) -> T:
-        """Submit it; while a name that it wants belongs to what is being removed, wait for that: people remove a
-        service and create it again in one breath."""
+        """Submit a mutation, waiting while a name that it needs belongs to an object that is being removed. Users often
+        remove a service and recreate it immediately."""
         end = self._clock.monotonic() + REMOVAL_WAIT
         while True:
             try:
@@ -278,7 +277,7 @@ class Control:
         known = tx.view.get(kind, id) if kind is not None and id else None
         if known is not None:
             if not self._access(tx.view, peer).sees(known):
-                raise Conflict("somebody else has created something with this key")
+                raise Conflict("another user has already created an object with this idempotency key")
             return known
         if spec.service is not None:
             return desired.create_service(tx, spec.service, id)
@@ -306,7 +305,7 @@ class Control:
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self._access(tx.view, peer)
         obj = query.find(tx.view, query.kind_named(request.kind), request.id, access.sees)
-        access.judge_owner(obj)  # before anything is compared with what it holds
+        access.judge_owner(obj)  # before its content is compared with the request
         if request.version and request.version != obj.meta.version:
             raise Conflict(f"{request.kind} {query.display_name(obj)} was changed meanwhile: read it again")
         spec = request.spec
@@ -343,7 +342,7 @@ class Control:
         if request.rollback:
             return desired.rollback_service(tx, service)
         if request.spec.service is None:
-            raise Invalid("the update carries no service")
+            raise Invalid("the update has no service spec")
         spec = request.spec.service
         return desired.update_service(tx, service, spec, force=request.force)
 
@@ -361,7 +360,7 @@ class Control:
         services, warnings = await self._pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
         deploy = self._as(peer, lambda tx: self._deploy(tx, request, peer))
-        response = await self._when_free(partial(_tried, deploy) if request.dry_run else deploy)
+        response = await self._when_free(partial(_dry_run, deploy) if request.dry_run else deploy)
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
         backed_up = any(volume.backup is not None for volume in request.volumes) and not request.dry_run
         existing = await notes_on_existing_backups(
@@ -407,8 +406,8 @@ class Control:
         return JoinTokensResponse(worker=worker, manager=manager, addresses=tuple(self._own.join_addresses()))
 
     async def issue_client(self, request: IssueClientRequest, peer: Peer) -> IssueClientResponse:
-        """A user's for themselves, or any user's for an administrator; with no name of a user, one that may do
-        everything for an administrator who has none either."""
+        """Issue a client certificate. Users get their own, and administrators any user's. An administrator who is not a
+        registered user and names none gets an unrestricted one."""
         cluster, user = await self._controller.read_latest(
             lambda view: (_cluster(view), self._client_of(view, request.user, peer))
         )
@@ -425,12 +424,12 @@ class Control:
         wanted = name or (access.name if access.user_id else "")
         if not access.everything and wanted != access.name:
             raise PermissionDenied(
-                f"{access.name} may not have a context of {wanted}: that needs the role admin"
+                f"{access.name} may not export a context for {wanted}: this requires the admin role"
             )
         return named_user(users_of(view), wanted) if wanted else None
 
     async def rotate_ca(self, request: RotateCARequest, peer: Peer) -> Empty:
-        """Begin to replace the root CA; the leader's reconcilers carry it through."""
+        """Start rotating the root CA. The leader's reconcilers complete the rotation."""
         cluster = await self._controller.read_latest(_cluster)
         changed = await asyncio.to_thread(self._own.begin_rotation, cluster, request)
 
@@ -444,12 +443,15 @@ class Control:
         return Empty()
 
     async def unlock_key(self, request: UnlockKeyRequest, peer: Peer) -> UnlockKeyResponse:
-        """The key that unlocks managers, a new one if asked for. Raises Conflict for a new one without autolock."""
+        """Return the managers' unlock key, rotating it if requested. Raises Conflict for a rotation without
+        autolock."""
 
         def rotate(tx: Transaction) -> None:
             cluster = tx.view.cluster
             if cluster is None or not cluster.spec.autolock:
-                raise Conflict("managers are not locked: `pyswarm swarm update --autolock=true` has them so")
+                raise Conflict(
+                    "managers are not locked: enable autolock with `pyswarm swarm update --autolock=true`"
+                )
             tx.put(self._own.locked(cluster, True))
 
         if request.rotate:
@@ -474,7 +476,7 @@ class Control:
     ) -> AsyncIterator[ExecOutputMessage]:
         first = await anext(messages, None)
         if first is None or first.start is None:
-            raise Invalid("an exec starts with a message that says what to run")
+            raise Invalid("an exec must start with a message that specifies the command")
         task = await self._find("task", first.start.task, peer)
         assert isinstance(task, Task)
         if task.status.state != TaskState.RUNNING and task.status.state != TaskState.STARTING:
@@ -497,7 +499,7 @@ class Control:
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
         first = await anext(messages, None)
         if first is None or not first.verb:
-            raise Invalid("a command starts with a message that says what to do")
+            raise Invalid("a command must start with a message that specifies the verb")
         if first.verb in REPOSITORY_VERBS:
             first = await self._controller.read(
                 partial(with_repository, command=first, unseal=self._builder.unseal)
@@ -534,7 +536,7 @@ class Control:
             await asyncio.sleep(FIGURES_PERIOD)
 
     def _used(self, services: Sequence[str], past: bool, peer: Peer, view: View) -> FiguresResponse:
-        """What is used now, of the services that somebody may see."""
+        """Return the current resource usage of the services that the caller may see."""
         access, used = self._access(view, peer), self._dispatcher.figures
         if access.everything:
             return used.now(services, past=past)
@@ -546,7 +548,7 @@ class Control:
         return replace(found, services=tuple(use for use in found.services if seen(use.id)))
 
     def _measured(self, view: View, tasks: Sequence[str], peer: Peer) -> Sequence[str]:
-        """The tasks whose figures somebody asks for and may see."""
+        """Return the requested tasks whose stats the caller may see."""
         access, wanted = self._access(view, peer), tasks or sorted(self._dispatcher.stats)
         if access.everything:
             return wanted
@@ -555,12 +557,12 @@ class Control:
 
 def _cluster(view: View) -> Cluster:
     if view.cluster is None:
-        raise NotFound("this cluster has no record of itself yet")
+        raise NotFound("the cluster record has not been created yet")
     return view.cluster
 
 
-def _tried(deploy: Callable[[Transaction], DeployResponse], tx: Transaction) -> DeployResponse:
-    """What a deploy would do; staged and taken back."""
+def _dry_run(deploy: Callable[[Transaction], DeployResponse], tx: Transaction) -> DeployResponse:
+    """Run a deploy as a dry run: stage it, then undo it."""
     try:
         return deploy(tx)
     finally:
@@ -568,7 +570,7 @@ def _tried(deploy: Callable[[Transaction], DeployResponse], tx: Transaction) -> 
 
 
 def _kind_in(spec: SpecBox) -> Kind | None:
-    """The kind of object that the box asks for, of those that are created this way."""
+    """Return the kind of the creatable spec in the box, if any."""
     for kind in _CREATED:
         if getattr(spec, kind) is not None:
             return kind
@@ -576,8 +578,8 @@ def _kind_in(spec: SpecBox) -> Kind | None:
 
 
 def _id_for(idempotency_key: str) -> str:
-    """The id of the object that a create with this key makes, on whichever manager and however often it is
-    asked; "" where there is no key."""
+    """Derive the new object's id from an idempotency key, so that a retry on any manager finds the same object. Returns
+    "" without a key."""
     if not idempotency_key:
         return ""
     return encode_id(int.from_bytes(hashlib.sha256(idempotency_key.encode()).digest()[:16]))

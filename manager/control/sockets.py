@@ -1,4 +1,4 @@
-"""What a deploy has to tell about services that have Docker's socket."""
+"""Deploy warnings for services that mount Docker's socket."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ MOST_NAMED = 5
 
 
 def notes_on_sockets(view: View, services: Iterable[Service]) -> list[str]:
-    """The workers that a global service leaves out, since nobody answers at Docker's socket there."""
+    """Return a warning for each global service that skips workers because they have no Docker socket."""
     return [
-        f"service {service.spec.name} mounts Docker's socket, which managers have: it leaves out {names}. "
-        f"`pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` lets containers on a worker have it, "
-        "and with it the cluster"
+        f"service {service.spec.name} mounts Docker's socket, which only managers have: it leaves out "
+        f"{names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives containers "
+        "on a worker the socket, and with it control of the cluster"
         for service in services
         if (names := _left_out(view, service))
     ]

@@ -1,4 +1,4 @@
-"""Whole stacks, and the objects beside services: what a deploy creates, changes and removes."""
+"""Deploys and removes whole stacks, and creates networks, volumes, secrets and configs."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ from pyswarm.specs import (
 from pyswarm.validation import validate, volume_groups
 
 CheckNetwork = Callable[[View, NetworkSpec], None]
-"""Whether the network's subnets are free (`manager.allocator.check_network`); raises if not."""
+"""Raises an error unless the network's subnets are free (`manager.allocator.check_network`)."""
 
 
 class Builder:
-    """Creates the objects that need the manager's own parts: subnets checked, payloads sealed."""
+    """Creates the objects that need the manager's help: checking subnets and encrypting payloads."""
 
     def __init__(
         self, check_network: CheckNetwork, seal: Callable[[bytes], bytes], unseal: Callable[[bytes], bytes]
@@ -86,13 +86,14 @@ class Builder:
         return config
 
     def content(self, obj: Secret | Config) -> bytes:
-        """The payload in clear."""
+        """Return the decrypted payload."""
         return self.unseal(obj.spec.data) if isinstance(obj, Secret) else obj.spec.data
 
     # ------------------------------------------------------------------------------ stacks
 
     def deploy(self, tx: Transaction, request: DeployRequest) -> DeployResponse:
-        """Bring a whole stack to the request's state. Raises with every problem, changing nothing."""
+        """Bring a whole stack to the requested state. On failure, raises one error with every problem and changes
+        nothing."""
         actions: list[DeployAction] = []
         problems: list[str] = []
         warnings: list[str] = []
@@ -120,7 +121,9 @@ class Builder:
         for config in request.configs:
             attempt(lambda spec=config: self._deploy_file(tx, Config, spec, names))
         for service in request.services:
-            attempt(lambda spec=service: _deploy_service(tx, _renamed(_off(spec, refused), names)))
+            attempt(
+                lambda spec=service: _deploy_service(tx, _renamed(_without_networks(spec, refused), names))
+            )
         deployed = [tx.view.get(Service, action.id) for action in actions if action.kind == "service"]
         there = [service for service in deployed if service is not None]
         problems += _port_problems(tx.view, there)
@@ -153,15 +156,16 @@ class Builder:
         return DeployAction(kind="network", name=spec.name, id=network.id)
 
     def _deploy_volume(self, tx: Transaction, spec: VolumeSpec, warnings: list[str]) -> DeployAction:
-        """A volume keeps its data, and is what the file says now: nodes mount it by its new options for the containers
-        that start from then on."""
+        """Create or update a volume. An updated volume keeps its data, and its new options apply to containers that
+        start afterwards."""
         found = tx.view.by_name(Volume, spec.name)
         if found is None:
             return DeployAction(kind="volume", name=spec.name, id=self.volume(tx, spec).id)
         stack = found.spec.labels.get(STACK_LABEL)
         if found.spec != spec and stack != spec.labels.get(STACK_LABEL):
             warnings.append(
-                f"volume {spec.name} exists and is not the stack's own: it stays as it is; say `external: true`"
+                f"volume {spec.name} exists and does not belong to the stack, so it is left unchanged; "
+                "declare it with `external: true`"
             )
         elif found.spec != spec:
             return self._change_volume(tx, found, spec)
@@ -169,7 +173,7 @@ class Builder:
 
     @staticmethod
     def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAction:
-        """With the volumes of this name that slots have for themselves."""
+        """Update a volume and the per-slot volumes derived from it."""
         validate.volume(spec)
         tx.put(declared_anew(found, spec))
         for volume in tx.view.volumes():
@@ -185,8 +189,8 @@ class Builder:
         spec: SecretSpec | ConfigSpec,
         names: dict[tuple[Kind, str], str],
     ) -> DeployAction:
-        """A secret or config of a stack: what exists with this content is used, new content becomes a new
-        object, since a payload never changes."""
+        """Deploy a stack's secret or config. An existing version with the same content is reused; new content becomes a
+        new object, because payloads are immutable."""
         kind: Kind = "secret" if cls is Secret else "config"
         named = tx.view.by_name(cls, spec.name)
         there = filter(None, (*reversed(versions(tx.view, cls, spec.name)), named))
@@ -228,8 +232,8 @@ class Builder:
 
 
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
-    """Names of all versions of the secrets or configs that a deploy names: former ones are collected once
-    neither a service, nor its way back, nor a task needs them (`manager.orchestrator.config_gc`)."""
+    """Return the names of all versions of the deploy's secrets or configs. Old versions are garbage-collected once no
+    service, previous spec or task needs them (`manager.orchestrator.config_gc`)."""
     found = (o for o in _of_stack(view, kind, stack) if isinstance(o, (Secret, Config)))
     return {o.spec.name for o in found if (kind, base_name(o)) in names}
 
@@ -245,22 +249,22 @@ def _port_problems(view: View, services: Iterable[Service]) -> list[str]:
 
 
 def _labels_of_version(spec: SecretSpec | ConfigSpec, version: Secret | Config) -> Mapping[str, str]:
-    """The labels that the version is to have: those of the Compose file, and whose version it is."""
+    """Return a version's labels: those from the Compose file, plus the name that it is a version of."""
     base = version.spec.labels.get(VERSION_OF_LABEL)
     return spec.labels if base is None else {**spec.labels, VERSION_OF_LABEL: base}
 
 
 def _version_mark(view: View, spec: SecretSpec | ConfigSpec) -> str:
-    """What tells a new version's name from the former ones. A secret's does not come from its content: names are
-    shown, and a short password could be guessed from its digest."""
+    """Return the suffix for a new version's name. A secret's is random, because names are visible and a short password
+    could be guessed from its digest."""
     if isinstance(spec, SecretSpec):
         return view.new_id()[:10]
     return hashlib.sha256(spec.data).hexdigest()[:10]
 
 
 def _referenced(view: View) -> set[str]:
-    """Ids of the secrets and configs that services need, now or to go back to their previous version; those of
-    services that are being removed do not count."""
+    """Return the ids of the secrets and configs that services need, now or for a rollback. Services that are being
+    removed are ignored."""
     specs = [
         spec for s in view.services() if not s.pending_delete for spec in (s.spec, s.previous_spec) if spec
     ]
@@ -268,8 +272,9 @@ def _referenced(view: View) -> set[str]:
     return {file.source_id for c in containers for file in (*c.secrets, *c.configs)}
 
 
-def _off(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpec:
-    """Without the networks that were refused: that they are not there is no problem of the service."""
+def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpec:
+    """Return the spec without the networks that were rejected, so that their absence is not reported as a second
+    error."""
     if not refused:
         return spec
     networks = tuple(each for each in spec.task.networks if each.target not in refused)
@@ -277,7 +282,8 @@ def _off(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpec:
 
 
 def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> ServiceSpec:
-    """With references to the versions that this deploy chose; targets keep the names people wrote."""
+    """Return the spec with references to the versions that this deploy chose. Targets keep the names that the user
+    wrote."""
 
     def rename(kind: Kind, files: Sequence[FileReference]) -> tuple[FileReference, ...]:
         return tuple(
@@ -315,7 +321,7 @@ def _of_stack(view: View, kind: Kind, stack: str) -> list[Object]:
 def _remove_stack_objects(
     tx: Transaction, stack: str, kind: Kind, keep: set[str], warnings: list[str]
 ) -> list[DeployAction]:
-    """Let the stack's objects of a kind go, but for those to keep and those that other services still need."""
+    """Remove the stack's objects of a kind, except those in `keep` and those that other services still need."""
     actions: list[DeployAction] = []
     needed = _referenced(tx.view)
     for obj in _of_stack(tx.view, kind, stack):
@@ -323,7 +329,9 @@ def _remove_stack_objects(
         if name in keep:
             continue
         if users := users_of(tx.view, obj):
-            warnings.append(f"{kind} {name} stays: it is in use by the service(s) {', '.join(users)}")
+            warnings.append(
+                f"{kind} {name} was not removed: it is in use by the service(s) {', '.join(users)}"
+            )
             continue
         if isinstance(obj, (Service, Network)):
             tx.put(replace(obj, pending_delete=True))
@@ -336,7 +344,7 @@ def _remove_stack_objects(
 
 
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
-    """Let everything of the stack go but its volumes; NotFound when there is nothing."""
+    """Remove everything in the stack except its volumes. Raises NotFound if it is empty."""
     warnings: list[str] = []
     actions = [
         action

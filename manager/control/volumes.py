@@ -1,4 +1,4 @@
-"""What people say about volumes, and what a deploy has to tell them about theirs."""
+"""Handles users' volume requests, and produces a deploy's warnings about volumes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ from pyswarm.status.wording import advice
 
 
 def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
-    """Say which node has the volume's data; "" for none: it begins anew. NotFound when there is no such node."""
+    """Set the node that has the volume's data, or "" for none, so that it can start on any node. Raises NotFound for an
+    unknown node."""
     node_id = query.find(tx.view, "node", node).id if node else ""
     if copy_on(volume, node_id) is not None:  # a manual failover takes the whole group
         for other in consistency_group(tx.view, volume):
@@ -50,18 +51,18 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 
 
 def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
-    """Let the volume move to a node, with those that its tasks have besides. Raises NotFound when there is no such
-    node, Conflict when the volume is at home nowhere, or one of the two nodes cannot do its part."""
+    """Start moving the volume to a node, together with the other volumes of its tasks. Raises NotFound for an unknown
+    node, and Conflict if the volume has no home node or either node is unavailable."""
     to = query.find(tx.view, "node", node)
     assert isinstance(to, Node), "it is one"
     name = volume.spec.name
     if not volume.node_id:
         raise Conflict(
-            f"volume {name} has no home that it could leave: each node has its own, or nobody has used it"
+            f"volume {name} has no home node to move from: each node has its own, or it has never been used"
         )
     if not tx.view.is_ready(volume.node_id):
         host = tx.view.hostname(volume.node_id)
-        raise Conflict(f"volume {name} cannot be copied: node {host}, which has its data, does not answer")
+        raise Conflict(f"volume {name} cannot be copied: node {host}, which has its data, is unreachable")
     if reason := node_reason((), to):
         raise Conflict(f"volume {name} cannot move to node {to.description.hostname}: it is {reason}")
     if volume.node_id == to.id:
@@ -77,11 +78,11 @@ def move_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
 
 
 def ask_for_backup(tx: Transaction, volume: Volume) -> Volume:
-    """Have the volume backed up now. Raises Conflict when nobody said where to, or its home does not answer."""
+    """Request an immediate backup. Raises Conflict if no backup is configured or the home node is unreachable."""
     if volume.spec.backup is None:
         raise Conflict(_NO_BACKUP.format(volume.spec.name))
     if not tx.view.is_ready(volume.node_id):
-        raise Conflict(f"volume {volume.spec.name} cannot be backed up: no node that answers has its data")
+        raise Conflict(f"volume {volume.spec.name} cannot be backed up: no reachable node has its data")
     asked = replace(volume, backups=replace(volume.backups, asked=tx.now))
     tx.put(asked)
     return asked
@@ -105,13 +106,18 @@ def restore_volume(
     fitting = _fitting(tx.view, volume)
     to = tx.view.get(Node, wanted) or next(iter(fitting), None)
     if to is None:
-        raise Conflict(f"volume {name} cannot be restored: no node takes its services; name one with --node")
+        raise Conflict(
+            f"volume {name} cannot be restored: no node can run its services; specify one with --node"
+        )
     in_use = tx.view.is_ready(volume.node_id) and users(tx.view, name, volume.node_id)
     refused = f"volume {name} cannot be restored on node {to.description.hostname}"
     if reason := node_reason((), to):
-        raise Conflict(f"{refused}: it is {reason}; name another one with --node")
-    if fitting and to not in fitting:  # after the loss of all machines none fits, and the data come first
-        raise Conflict(f"{refused}: its services may not run there, but on {fitting[0].description.hostname}")
+        raise Conflict(f"{refused}: it is {reason}; specify another one with --node")
+    # If all machines were lost none fits, and restoring the data comes first
+    if fitting and to not in fitting:
+        raise Conflict(
+            f"{refused}: its services may not run there; they can run on {fitting[0].description.hostname}"
+        )
     if in_use and to.id != volume.node_id and (reason := left_behind(tx.view, group, to)):
         raise Conflict(f"{refused}: {reason}")
     # A group always fetches first, so that no volume is replaced unless all backups are there.
@@ -127,7 +133,7 @@ def restore_volume(
 
 
 def _fitting(view: View, volume: Volume) -> list[Node]:
-    """The nodes where the volume's services may run."""
+    """Return the nodes on which the volume's services may run."""
     having = view.services_with_volume(volume.spec.labels.get(SLOT_OF_LABEL, volume.spec.name))
     services = [each for each in having if each.spec.mode.kind.startswith("replicated")]
     wanted = tuple(each for service in services for each in service.spec.task.placement.constraints)
@@ -135,12 +141,12 @@ def _fitting(view: View, volume: Volume) -> list[Node]:
 
 
 _NO_BACKUP = (
-    "volume {} has no backups: say `x-pyswarm: {{backup: {{to: PLACE, secret: NAME}}}}` on it, and deploy"
+    "volume {} has no backups: set `x-pyswarm: {{backup: {{to: PLACE, secret: NAME}}}}` on it, and deploy"
 )
 
 
 def forget_copies(tx: Transaction, volume: Volume) -> None:
-    """A volume was removed, and its copies are going to be: another one of the name begins anew."""
+    """Remove a deleted volume from the nodes' records, so that a new volume with the same name starts fresh."""
     for node in list(tx.view.nodes()):
         said = node.description
         if volume.spec.name in said.volumes:
@@ -149,8 +155,8 @@ def forget_copies(tx: Transaction, volume: Volume) -> None:
 
 
 def declared_anew(volume: Volume, spec: VolumeSpec) -> Volume:
-    """The volume as the file describes it now. Copies stay where they are; where each node is to have its own, there is
-    no home any more."""
+    """Return the volume with its new spec. Its data stays in place; a volume that becomes per-node loses its home
+    node."""
     if volume.spec.per_node == spec.per_node:
         return replace(volume, spec=spec)
     if spec.per_node:
@@ -161,8 +167,8 @@ def declared_anew(volume: Volume, spec: VolumeSpec) -> Volume:
 
 
 def notes_on_volumes(view: View, services: Iterable[Service]) -> list[str]:
-    """What people should know before their services start: who waits for the node of a volume, and what several tasks
-    have in common, or have not."""
+    """Return warnings about services that will wait for a volume's node, and about volumes that several tasks share or
+    each have separately."""
     return [
         note
         for service in services
@@ -177,8 +183,9 @@ def _note(view: View, service: Service, mount: Mount) -> str:
     elsewhere = roams(volume, mount)
     if (volume is not None and volume.scattered) or (not elsewhere and spread_out(view, name, volume)):
         return (
-            f"volume {name}: each node has its own, with what {service.spec.name} writes there; `x-pyswarm: "
-            "{per_node: true}` on the volume says that this is meant, `false` brings all tasks to one node"
+            f"volume {name}: each node has its own, with the data that {service.spec.name} writes there; "
+            "set `x-pyswarm: {per_node: true}` on the volume if this is intended, or `false` to run all "
+            "tasks on one node"
         )
     if elsewhere:
         return ""
@@ -192,9 +199,9 @@ def _note(view: View, service: Service, mount: Mount) -> str:
         return f"service {service.spec.name} is {waiting}. {advice(waiting)}"
     if service.replicas > 1 and writers(view, name):
         return (
-            f"service {service.spec.name}: its {service.replicas} tasks share the volume {name}, on one node; "
-            "`x-pyswarm: {per_node: true}` on the volume gives each node its own, `{volumes_per_slot: true}` on the "
-            "service each task"
+            f"service {service.spec.name}: its {service.replicas} tasks share the volume {name}, on one "
+            "node; `x-pyswarm: {per_node: true}` on the volume gives each node its own, and "
+            "`{volumes_per_slot: true}` on the service gives each task its own"
         )
     return ""
 

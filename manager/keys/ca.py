@@ -1,12 +1,11 @@
-"""The cluster's certificate authority: who gets a certificate, of which role, and the service that says so.
+"""The cluster's certificate authority and its gRPC service.
 
-A node joins with a token, which decides its role; from then on its role is `Node.spec.role`, and a renewal
-follows it, so that promoting and demoting changes the certificate. A node that was removed gets none.
+A node joins with a token, which determines its role. After that its role is `Node.spec.role`, and each renewal uses it,
+so promoting or demoting a node changes its certificate. A removed node gets no certificate.
 
-The root can be replaced while the cluster works (`begin_rotation`): the new one is kept beside the present one,
-which certifies its key; from then on it signs, and what it signs carries that certificate along, so that nodes
-with either root trust it. `manager.orchestrator.rotation` has the nodes renew, and drops the old root at the end.
-"""
+The root can be rotated while the cluster runs (`begin_rotation`). The new root is stored next to the current one, which
+cross-signs it. New certificates are signed by the new root and include the cross-signed certificate, so that nodes with
+either root trust them. `manager.orchestrator.rotation` makes the nodes renew, and finally drops the old root."""
 
 from __future__ import annotations
 
@@ -37,14 +36,14 @@ from pyswarm.transport.rpc import Peer
 
 NodeRole = Literal["worker", "manager"]
 _ATTEMPTS = 10
-"""Compare-and-set attempts on a node's record before the caller is asked to come again."""
+"""Compare-and-set attempts on a node's record before the caller is asked to retry."""
 
 
 class Authority:
-    """What the CA does with the cluster's record. Keys are opened when they are needed, and not kept."""
+    """The CA's operations on the cluster record. Keys are decrypted when needed and not kept."""
 
     def __init__(self, sealer: Sealer, clock: Clock, outside: Outside | None = None) -> None:
-        """`outside` calls external CAs, where the cluster has some."""
+        """`outside` calls the cluster's external CAs, if it has any."""
         self._sealer = sealer
         self._clock = clock
         self._outside = outside if outside is not None else Cfssl()
@@ -52,8 +51,8 @@ class Authority:
     # ------------------------------------------------------------------------------------- the cluster
 
     def create_cluster(self, id: str, spec: ClusterSpec, root: pki.KeyPair | None = None) -> Cluster:
-        """The record of a new cluster, with a CA of its own or one that the user brought, or the root of an
-        external CA that the spec names. Raises Invalid if that one cannot serve."""
+        """Return the record of a new cluster. Its root CA is the given `root`, an external CA from the spec, or a
+        generated one. Raises Invalid if that CA is unusable."""
         now = self._clock.now()
         tokens = JoinTokens(worker=pki.new_token_secret(), manager=pki.new_token_secret())
         if root is not None:
@@ -67,20 +66,20 @@ class Authority:
         return Cluster(id=id, spec=spec, root_ca=ca, meta=Meta(created_at=now, updated_at=now))
 
     def root(self, cluster: Cluster) -> pki.KeyPair:
-        """The present root's certificate and opened key. Raises Conflict if it signs elsewhere (external CA)."""
+        """Return the current root's certificate and decrypted key. Raises Conflict if an external CA has the key."""
         return self._pair(Signer(cluster.root_ca.cert, cluster.root_ca.key))
 
     def _pair(self, signer: Signer) -> pki.KeyPair:
         if not signer.key:
-            raise Conflict("this cluster's CA key is kept outside: certificates must be issued there")
+            raise Conflict("this cluster uses an external CA: certificates must be issued there")
         return pki.KeyPair(signer.cert.encode(), self._sealer.open(signer.key))
 
     # ---------------------------------------------------------------------------------------- rotation
 
     def begin_rotation(self, cluster: Cluster, request: RotateCARequest) -> Cluster:
-        """The record with a new root beside the present one; in place of another that was to come, if a rotation
-        goes on. The present root alone ends that, and everything stays as it was. Raises Invalid or Conflict when
-        the new one cannot serve. May call an external CA: it blocks."""
+        """Return the cluster record with a pending new root, replacing any rotation in progress. Passing the current
+        root cancels that rotation. Raises Invalid or Conflict if the new root is unusable. Blocks if it calls an
+        external CA."""
         now = self._clock.now()
         spec = cluster.spec
         if request.cert_expiry:
@@ -92,11 +91,11 @@ class Authority:
         ca = cluster.root_ca
         if pki.trusts(ca.cert, cert):
             if ca.rotation is None:
-                raise Conflict("this is the root CA that the cluster has already")
+                raise Conflict("the cluster already has this root CA")
             return replace(cluster, spec=spec, root_ca=replace(ca, rotation=None))
         for root in (ca.cert, ca.rotation.cert if ca.rotation is not None else ""):
             if root and not pki.trusts(root, cert) and pki.same_key(root, cert):
-                raise Invalid("the new root CA has the key of the present one: it needs a new key")
+                raise Invalid("the new root CA has the same key as the current one: it needs a new key")
         crossed = self._cross_signed(cluster, new, now)
         self._check_new_root(cluster, new, cas, crossed, now)
         rotation = RootRotation(cert=cert, key=self._sealer.seal(new.key), cross_signed=crossed)
@@ -105,8 +104,8 @@ class Authority:
     def _check_new_root(
         self, cluster: Cluster, new: pki.KeyPair, cas: Sequence[ExternalCA], crossed: str, now: float
     ) -> None:
-        """That nodes will believe what the new root signs, before anything depends on it. Raises Invalid, or
-        Unavailable when the CA outside that is to sign does not."""
+        """Check that nodes will trust what the new root signs, before anything depends on it. Raises Invalid, or
+        Unavailable if the external CA does not sign."""
         if new.key:
             tls_check.check_root(new, now, chain=crossed, before=cluster.root_ca.cert)
             return
@@ -117,10 +116,10 @@ class Authority:
 
     @staticmethod
     def _new_root(request: RotateCARequest, now: float) -> pki.KeyPair:
-        """The root to take; without a key when an external CA has it."""
+        """Return the new root, without a key if an external CA has it."""
         if not request.cert:
             if request.key or request.external_cas:
-                raise Invalid("the CA's certificate is needed as well: --ca-cert FILE")
+                raise Invalid("the CA's certificate is also required: --ca-cert FILE")
             return pki.create_root(now)
         root = pki.KeyPair(pki.bundle([request.cert]).encode(), request.key.encode())
         if request.key:
@@ -129,18 +128,19 @@ class Authority:
             pki.check_root_certificate(root.cert, now)
         else:
             raise Invalid(
-                "the CA's key is needed as well (--ca-key FILE), or who signs with it (--external-ca)"
+                "the CA's key (--ca-key FILE) or an external CA that signs with it (--external-ca) is also required"
             )
         return root
 
     def _cross_signed(self, cluster: Cluster, new: pki.KeyPair, now: float) -> str:
-        """The new root's key, certified by the present root."""
+        """Return the new root, cross-signed by the current root."""
         ca = cluster.root_ca
         if ca.key:
             return pki.cross_sign(new.cert, self.root(cluster), now).decode()
         if not new.key:
             raise Invalid(
-                "one external CA cannot be replaced by another at once: rotate to a root with its key first"
+                "one external CA cannot be replaced directly by another: first rotate to a root whose key "
+                "the cluster has"
             )
         csr = pki.root_request(new).decode()
         return self._outside.cross_sign(cluster.spec.external_cas, ca.cert, csr, now).decode()
@@ -148,12 +148,12 @@ class Authority:
     # ---------------------------------------------------------------------------------------- autolock
 
     def unlock_key(self, cluster: Cluster) -> str:
-        """The key that unlocks managers, as people write it; "" when they are not locked."""
+        """Return the managers' unlock key as text, or "" without autolock."""
         return lock.as_text(self._sealer.open(cluster.unlock_key)) if cluster.unlock_key else ""
 
     def locked(self, cluster: Cluster, *, rotate: bool = False) -> Cluster:
-        """The record with an unlock key where its spec asks for one, and without where not; with a new one if
-        `rotate`."""
+        """Return the cluster record with an unlock key if autolock is on, and without one otherwise. `rotate` generates
+        a new key."""
         if not cluster.spec.autolock:
             return replace(cluster, unlock_key=b"")
         if cluster.unlock_key and not rotate:
@@ -164,7 +164,7 @@ class Authority:
 
     @staticmethod
     def tokens(cluster: Cluster) -> tuple[str, str]:
-        """The join tokens to show: (worker, manager)."""
+        """Return the join tokens as (worker, manager)."""
         ca = cluster.root_ca
         return (
             pki.join_token(ca.cert, ca.join_tokens.worker),
@@ -173,7 +173,7 @@ class Authority:
 
     @staticmethod
     def rotate_tokens(cluster: Cluster, *, worker: bool, manager: bool) -> Cluster:
-        """The record with new secrets in the tokens named; the old ones let nobody in any more."""
+        """Return the cluster record with new secrets for the selected tokens, which invalidates the old ones."""
         old = cluster.root_ca.join_tokens
         tokens = JoinTokens(
             worker=pki.new_token_secret() if worker else old.worker,
@@ -183,7 +183,7 @@ class Authority:
 
     @staticmethod
     def admit(cluster: Cluster, text: str) -> NodeRole:
-        """The role that a join token gives. Raises Invalid or PermissionDenied."""
+        """Return the role that a join token grants. Raises Invalid or PermissionDenied."""
         token = pki.parse_token(text)
         pki.check_trust(token, cluster.root_ca.cert)
         tokens = cluster.root_ca.join_tokens
@@ -194,27 +194,27 @@ class Authority:
         if worker:
             return "worker"
         raise PermissionDenied(
-            "the join token is not valid (any more): get the current one with `pyswarm swarm join-token worker` "
-            "(or `manager`) on a manager"
+            "the join token is not valid: get the current one with `pyswarm swarm join-token worker` (or "
+            "`manager`) on a manager"
         )
 
     # ----------------------------------------------------------------------------------------- signing
 
     def sign(self, cluster: Cluster, csr: str, node: Node) -> str:
-        """A certificate (PEM) for the node's request, of the role that its spec asks for. Blocks while an external
+        """Sign the node's request with the role in its spec, and return the certificate (PEM). Blocks while an external
         CA signs."""
         role: NodeRole = node.spec.role
         life = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)
         return self._certificate(cluster, csr, pki.Subject(node.id, role, cluster.id, _addresses(node)), life)
 
     async def sign_soon(self, cluster: Cluster, csr: str, node: Node) -> str:
-        """As `sign`, from the event loop."""
+        """Like `sign`, without blocking the event loop on an external CA."""
         if signer_of(cluster.root_ca).key:
             return self.sign(cluster, csr, node)
         return await asyncio.to_thread(self.sign, cluster, csr, node)
 
     def _certificate(self, cluster: Cluster, csr: str, subject: pki.Subject, life: float) -> str:
-        """Signed here, or outside, where the CA there decides how long it lives."""
+        """Sign a request locally, or with the external CA, which then decides the lifetime."""
         now, signer = self._clock.now(), signer_of(cluster.root_ca)
         if signer.key:
             chain = signer.chain.encode()
@@ -224,41 +224,41 @@ class Authority:
         return cert.decode().rstrip() + "\n" + signer.chain
 
     def issue_node(self, cluster: Cluster, node: Node) -> pki.KeyPair:
-        """Key and certificate for the first manager, which makes the cluster."""
+        """Create the key and certificate of the cluster's first manager."""
         key = pki.new_key()
         csr = pki.create_request(key, node.id).decode()
         return pki.KeyPair(self.sign(cluster, csr, node).encode(), key)
 
     def sign_client(self, cluster: Cluster, name: str, csr: str) -> str:
-        """A certificate (PEM) for an administrator's command line on another machine (a context)."""
+        """Return a certificate (PEM) for an administrator's context on another machine."""
         if not name:
             raise Invalid("a client certificate needs a name")
         return self._certificate(cluster, csr, pki.Subject(name, "client", cluster.id), pki.NODE_LIFE)
 
     def sign_user(self, cluster: Cluster, id: str, csr: str) -> str:
-        """The same for somebody whom the cluster's record knows."""
+        """Return a certificate (PEM) for a registered user's context."""
         return self._certificate(cluster, csr, pki.Subject(id, "user", cluster.id), pki.NODE_LIFE)
 
 
 def _outside_root(cas: Sequence[ExternalCA], now: float) -> str:
-    """The root of the external CAs of a new cluster."""
+    """Return the root certificate of a new cluster's external CAs."""
     certs = [ca.ca_cert for ca in cas if ca.ca_cert]
     if not certs:
-        raise Invalid("--external-ca: say with cacert=FILE which root the CA signs with")
+        raise Invalid("--external-ca: specify the CA's root certificate with cacert=FILE")
     pki.check_root_certificate(certs[0], now)
     return pki.bundle(certs[:1])
 
 
 def node_id_of(csr: str) -> str:
-    """The id of the node that joins with this request: a digest of its key, so that asking twice, after a
-    lost answer, makes one node. Raises Invalid for a request that does not prove possession of its key."""
+    """Derive a joining node's id from the key in its request, so that a retry after a lost response does not create a
+    second node. Raises Invalid if the request does not prove possession of the key."""
     public = pki.check_request(csr.encode())
     der = public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     return base36(int.from_bytes(hashlib.sha256(der).digest()[:16], "big"), 25)
 
 
 def _addresses(node: Node) -> tuple[str, ...]:
-    """Where the node says it is, without ports."""
+    """Return the addresses that the node reported, without ports."""
     said = [node.status.addr, node.data_path_addr]
     if node.manager_status is not None:
         said.append(node.manager_status.addr)
@@ -266,7 +266,7 @@ def _addresses(node: Node) -> tuple[str, ...]:
 
 
 def host_of(address: str) -> str:
-    """`10.0.0.1:2377` or `[::1]:2377` or either without port -> the host alone."""
+    """Return the host of `10.0.0.1:2377` or `[::1]:2377`. The port is optional."""
     if address.startswith("["):
         return address[1:].partition("]")[0]
     host, colon, _ = address.rpartition(":")
@@ -279,18 +279,19 @@ class CAService:
     def __init__(
         self, store: Records, authority: Authority, clock: Clock, managers: Callable[[], Sequence[str]]
     ) -> None:
-        """`managers` says where the managers' API is, for those who join."""
+        """`managers` returns the managers' API addresses, for joining nodes."""
         self._store = store
         self._authority = authority
         self._clock = clock
         self._managers = managers
 
     async def get_root_ca(self, request: Empty, peer: Peer) -> RootCAResponse:
-        """For everyone: who joins compares its digest with the token's before it sends the token."""
+        """Return the root CA to any caller. A joining node compares its digest with the token's before it sends the
+        token."""
         return RootCAResponse(cert=(await self._cluster()).root_ca.cert)
 
     async def issue(self, request: IssueRequest, peer: Peer) -> IssueResponse:
-        """Let a node in by its token: make its record and sign its certificate."""
+        """Admit a node with a valid join token: create its record and sign its certificate."""
         cluster = await self._cluster()
         role = self._authority.admit(cluster, request.token)
         node_id = node_id_of(request.csr)
@@ -303,23 +304,25 @@ class CAService:
             node = known if known is not None else self._new_node(node_id, role, request)
             if node.spec.role != role:
                 raise Conflict(
-                    f"node {node_id} has joined as {node.spec.role} already: change that with promote"
+                    f"node {node_id} has already joined as {node.spec.role}: change its role with `pyswarm "
+                    "node promote` or `demote`"
                 )
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:
                 return answer
-        raise Conflict(f"the record of node {node_id} is being changed all the time: try again")
+        raise Conflict(f"the record of node {node_id} keeps being changed concurrently: try again")
 
     async def _check_etcd(self, version: str) -> None:
-        """Raises Conflict, before anything is made, for a manager whose etcd the others' does not take."""
+        """Raise Conflict, before anything is created, if a new manager's etcd version is incompatible with the
+        others."""
         nodes = (await self._store.list("node")).objects
         check_group("this machine", version, versions(node for node in nodes if isinstance(node, Node)))
 
     async def renew(self, request: RenewRequest, peer: Peer) -> IssueResponse:
-        """A new certificate for a node that shows its old one; of the role that it is to have now."""
+        """Issue a new certificate, with its current role, to a node that presents its old one."""
         cluster = await self._cluster()
         if peer.cluster_id != cluster.id:
-            raise PermissionDenied("the certificate is of another cluster")
+            raise PermissionDenied("the certificate belongs to another cluster")
         for _ in range(_ATTEMPTS):
             node = await self._store.get("node", peer.node_id)
             if not isinstance(node, Node):
@@ -327,18 +330,18 @@ class CAService:
             answer = await self._sign(cluster, request.csr, node)
             if answer is not None:
                 return answer
-        raise Conflict(f"the record of node {peer.node_id} is being changed all the time: try again")
+        raise Conflict(f"the record of node {peer.node_id} keeps being changed concurrently: try again")
 
     async def _cluster(self) -> Cluster:
         found = (await self._store.list("cluster")).objects
         if not found or not isinstance(found[0], Cluster):
-            raise NotFound("this cluster has no record of itself yet: try again in a moment")
+            raise NotFound("the cluster record has not been created yet: try again in a moment")
         return found[0]
 
     def _new_node(self, id: str, role: NodeRole, request: IssueRequest) -> Node:
         now = self._clock.now()
         if request.availability not in ("active", "pause", "drain"):
-            raise Invalid(f"availability {request.availability!r}: it is one of active, pause, drain")
+            raise Invalid(f"availability {request.availability!r}: use active, pause or drain")
         spec = replace(NodeSpec(role=role), availability=request.availability)
         return Node(
             id=id,
@@ -349,7 +352,8 @@ class CAService:
         )
 
     async def _sign(self, cluster: Cluster, csr: str, node: Node) -> IssueResponse | None:
-        """Sign, and write down which certificate the node has; None if the record changed meanwhile."""
+        """Sign the request and record the certificate on the node. Returns None if the record was changed
+        concurrently."""
         cert = await self._authority.sign_soon(cluster, csr, node)
         now = self._clock.now()
         meta = replace(node.meta, updated_at=now)

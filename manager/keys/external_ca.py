@@ -1,10 +1,8 @@
-"""Certificates from a CA outside of the cluster, by the protocol that SwarmKit speaks: cfssl's `sign` endpoint.
+"""Gets certificates from an external CA through cfssl's `sign` endpoint, as SwarmKit does.
 
-The manager posts the node's request with the subject that the certificate is to have; the CA's key is nowhere in
-the cluster. What comes back is believed only as far as it can be checked: it must be for that key and that
-subject, and signed by the root that nodes trust. A CA is called over TLS, with this manager's certificate, and
-must show one that the same root has signed.
-"""
+The manager posts the node's request and the desired subject; the CA's key is never in the cluster. The returned
+certificate is verified: it must have that key and subject, and be signed by the trusted root. The connection uses TLS
+with this manager's certificate, and the CA must present one signed by the same root."""
 
 from __future__ import annotations
 
@@ -21,10 +19,10 @@ from pyswarm.specs import ExternalCA
 from pyswarm.transport import pki
 
 TIMEOUT = 5.0
-"""Seconds that a CA has for its answer (SwarmKit's)."""
+"""The timeout in seconds for a CA's response, as in SwarmKit."""
 MAX_ANSWER = 1024 * 1024
 CROSS_SIGN_PROFILE = "CA"
-"""The profile under which a CA certifies another root, during a rotation."""
+"""The profile that a CA uses to cross-sign another root during a rotation."""
 _UNITS: Mapping[pki.Role, str] = {
     "manager": "swarm-manager",
     "worker": "swarm-worker",
@@ -34,7 +32,7 @@ _UNITS: Mapping[pki.Role, str] = {
 
 
 class Outside(Protocol):
-    """Who signs when the cluster has not got the root's key. Blocks until the answer is there."""
+    """Signs certificates when the cluster does not have the root's key. Calls block."""
 
     def sign(
         self, cas: Sequence[ExternalCA], root: str, csr: str, subject: pki.Subject, now: float
@@ -44,15 +42,15 @@ class Outside(Protocol):
 
 
 class Cfssl:
-    """CAs that speak cfssl's protocol."""
+    """A client for CAs that use cfssl's protocol."""
 
     def __init__(self, certs: Path | None = None) -> None:
-        """`certs` holds this manager's `node.pem` and `node.key`, by which the CA knows it; None calls without,
-        as the first manager has to for its own certificate."""
+        """`certs` holds this manager's `node.pem` and `node.key`, which authenticate it to the CA. With None it calls
+        without a certificate, as the first manager must to get its own."""
         self._certs = certs
 
     def sign(self, cas: Sequence[ExternalCA], root: str, csr: str, subject: pki.Subject, now: float) -> bytes:
-        """A certificate (PEM) of `root` for the request. Raises Unavailable when no CA gives one."""
+        """Return a certificate (PEM) for the request, signed by `root`. Raises Unavailable if no CA issues one."""
         body = {
             "hosts": pki.names_of(subject),
             "certificate_request": csr,
@@ -67,14 +65,14 @@ class Cfssl:
         return self._asked(cas, root, body, lambda cert: _check(cert, root, csr, subject, now))
 
     def cross_sign(self, cas: Sequence[ExternalCA], root: str, csr: str, now: float) -> bytes:
-        """Another root's key (the request's), certified by `root` (PEM)."""
+        """Return a certificate (PEM) for the other root in the request, cross-signed by `root`."""
         body = {"certificate_request": csr, "profile": CROSS_SIGN_PROFILE, "hosts": [], "label": ""}
         return self._asked(cas, root, body, lambda cert: pki.check_cross_signed(cert, root, csr.encode()))
 
     def _asked(
         self, cas: Sequence[ExternalCA], root: str, body: object, check: Callable[[bytes], None]
     ) -> bytes:
-        """The answer of the first CA of that root that gives a good one."""
+        """Try each CA of this root, and return the first valid certificate."""
         mine = [ca for ca in cas if pki.key_id(ca.ca_cert or root) == pki.key_id(root)]
         reasons: list[str] = []
         for ca in mine:
@@ -85,8 +83,8 @@ class Cfssl:
                 reasons.append(f"{ca.url}: {error}")
             else:
                 return cert
-        why = "; ".join(reasons) or "none is named for this root (`pyswarm swarm update --external-ca`)"
-        raise Unavailable(f"no external CA gave a certificate: {why}")
+        why = "; ".join(reasons) or "none is configured for this root (`pyswarm swarm update --external-ca`)"
+        raise Unavailable(f"no external CA issued a certificate: {why}")
 
     def _post(self, url: str, root: str, body: object) -> bytes:
         request = urllib.request.Request(
@@ -116,15 +114,17 @@ class Cfssl:
 
 
 def parse(text: str) -> ExternalCA:
-    """`protocol=cfssl,url=https://host:port/api/v1/cfssl/sign[,cacert=FILE]`, as docker has it. Raises Invalid."""
+    """Parse `protocol=cfssl,url=https://host:port/api/v1/cfssl/sign[,cacert=FILE]`, as in Docker. Raises Invalid."""
     given: dict[str, str] = {}
     for part in text.split(","):
         key, equals, value = part.partition("=")
         if not equals or key.strip().lower() not in ("protocol", "url", "cacert"):
-            raise Invalid(f"--external-ca: {part!r} is none of protocol=cfssl, url=https://..., cacert=FILE")
+            raise Invalid(
+                f"--external-ca: {part!r} is not one of protocol=cfssl, url=https://..., cacert=FILE"
+            )
         given[key.strip().lower()] = value.strip()
     if given.get("protocol", "") != "cfssl":
-        raise Invalid(f"--external-ca {text}: say protocol=cfssl, the only one that there is")
+        raise Invalid(f"--external-ca {text}: specify protocol=cfssl, the only supported protocol")
     if not given.get("url", "").startswith("https://"):
         raise Invalid(f"--external-ca {text}: url= must begin with https://")
     cert = ""
@@ -139,18 +139,18 @@ def parse(text: str) -> ExternalCA:
 
 def _certificate(raw: bytes) -> bytes:
     if len(raw) > MAX_ANSWER:
-        raise Unavailable("its answer is too long")
+        raise Unavailable("its response is too long")
     try:
         answer = json.loads(raw)
         if answer["success"]:
             return str(answer["result"]["certificate"]).encode()
     except (ValueError, KeyError, TypeError):
-        raise Unavailable(f"its answer is not cfssl's: {raw[:200]!r}") from None
-    raise Unavailable(_reason(raw) or "it refused, and did not say why")
+        raise Unavailable(f"its response is not in cfssl's format: {raw[:200]!r}") from None
+    raise Unavailable(_reason(raw) or "it refused without giving a reason")
 
 
 def _reason(raw: bytes) -> str:
-    """What a cfssl server says of its errors; "" when it says nothing that can be read."""
+    """Return the error messages in a cfssl response, or "" if it cannot be parsed."""
     try:
         return "; ".join(str(error["message"]) for error in json.loads(raw)["errors"])[:1000]
     except (ValueError, KeyError, TypeError):
@@ -158,14 +158,14 @@ def _reason(raw: bytes) -> str:
 
 
 def _check(cert: bytes, root: str, csr: str, subject: pki.Subject, now: float) -> None:
-    """That the answer is what was asked for. Raises PermissionDenied."""
+    """Raise PermissionDenied unless the certificate matches the request."""
     who = pki.verify(cert, root, now)
     if (who.node_id, who.role, who.cluster_id) != (subject.node_id, subject.role, subject.cluster_id):
         raise PermissionDenied(
-            f"it gave a certificate for {who.node_id} as {who.role}, not for {subject.node_id} as {subject.role}"
+            f"it issued a certificate for {who.node_id} as {who.role}, not for {subject.node_id} as {subject.role}"
         )
     if not pki.is_for(cert, csr.encode()):
-        raise PermissionDenied("it gave a certificate for another key")
+        raise PermissionDenied("it issued a certificate for another key")
     missing = set(pki.names_of(subject)) - set(pki.names_in(cert))
     if missing:
         raise PermissionDenied(f"its certificate lacks the names {', '.join(sorted(missing))}")

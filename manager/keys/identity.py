@@ -1,4 +1,4 @@
-"""The certificates with which a manager serves and calls, and the root CAs that it and its etcd trust."""
+"""A manager's TLS certificates, and the root CAs that it and its etcd trust."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from pyswarm.transport.rpc import TLS
 log = logging.getLogger(__name__)
 
 CERTIFICATE_CHECK = 5.0
-"""Seconds between two looks at this node's certificate, and at the list of those that were revoked."""
+"""Seconds between checks of this node's certificate and the list of revoked certificates."""
 
 
 class Etcd(Protocol):
-    """What a manager's etcd shows, and whom it trusts, which it reads when it is started."""
+    """The certificate that a manager's etcd presents, and the roots that it loaded when it started."""
 
     tls: TLS
     trusted: bytes
@@ -34,34 +34,34 @@ async def follow_certificate(
     take: Callable[[TLS], Awaitable[None]],
     restart: Callable[[], Awaitable[None]],
 ) -> None:
-    """Have all `take` the certificate that the agent renews, and etcd trust what the node does, for ever. What etcd
-    has is what counts: the agent may have renewed before this begins, or etcd have been started since."""
+    """Run forever, calling `take` when the agent renews the certificate and `restart` when the trusted roots change.
+    The files are compared with what etcd has, because a renewal or an etcd restart can happen at any time."""
     while True:
         await asyncio.sleep(in_step(CERTIFICATE_CHECK))
         found = node_tls(config)
         if found != etcd.tls:
-            log.info("this node's certificate, or what it trusts, is another one")
+            log.info("this node's certificate or trusted roots have changed")
             await take(found)
         if not same_roots(etcd.trusted, found.ca):
             try:
                 await restart()
             except (Unavailable, TimeoutError) as error:
-                log.warning("etcd is to trust other root CAs, but: %s", error)
+                log.warning("cannot restart etcd to load the new root CAs: %s", error)
 
 
 def same_roots(before: bytes, now: bytes) -> bool:
-    """Whether two bundles hold the same roots."""
+    """Return whether two bundles contain the same roots."""
     return set(pki.load_certificates(before)) == set(pki.load_certificates(now))
 
 
 def node_tls(config: NodeConfig) -> TLS:
-    """What this node shows and trusts now, towards etcd and other managers alike."""
+    """Return this node's current certificate and trusted roots, for connections to etcd and other managers."""
     return TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
 
 
 def served_certificate(config: NodeConfig, *, mutual: bool) -> grpc.ServerCredentials:
-    """TLS for a listener, which asks for the caller's certificate if `mutual`. The node's own, and the roots to trust,
-    are read anew when they have changed."""
+    """Return TLS credentials for a listener, which requires a client certificate if `mutual`. The node's certificate
+    and trusted roots are reloaded when they change."""
     served: tuple[bytes, bytes] | None = None
 
     def fetch() -> grpc.ServerCertificateConfiguration | None:
@@ -79,5 +79,5 @@ def served_certificate(config: NodeConfig, *, mutual: bool) -> grpc.ServerCreden
     first = fetch()
     if first is None:
         raise Fatal(f"cannot read the node's identity in {config.certs}")
-    renewed = cast("Callable[[], grpc.ServerCertificateConfiguration]", fetch)  # None is allowed: no change
+    renewed = cast("Callable[[], grpc.ServerCertificateConfiguration]", fetch)  # None means no change
     return grpc.dynamic_ssl_server_credentials(first, renewed, require_client_authentication=mutual)

@@ -1,14 +1,13 @@
-"""The lock on a manager's keys (autolock): what lies on its disk is useless without the unlock key.
+"""Autolock: encrypts a manager's keys, so that its disk is useless without the unlock key.
 
-Without autolock a manager keeps the key that seals the store, and its node's private key, in files of its state
-directory. With it both are in one file, encrypted under the unlock key, which is on no manager's disk (in the
-store it is sealed). While the machine is up the node's key is on the run directory's tmpfs, so that the agent works
-on; the sealing key is in the manager's memory alone, so that a manager that was restarted waits to be unlocked.
+Without autolock, the store's encryption key and the node's private key are plain files in the state directory. With it,
+both are in one file encrypted with the unlock key, which is never on a manager's disk in plain text. While the machine
+is up, the node's key is on the run directory's tmpfs so that the agent keeps working. The store's key is only in the
+manager's memory, so a restarted manager waits to be unlocked.
 
     state/manager/seal.key       without autolock
     state/manager/keys.locked    with it: both keys, AES-256-GCM under the unlock key
-    state/certs/node.key         a file; with autolock a link to run/node.key
-"""
+    state/certs/node.key         a file; with autolock a link to run/node.key"""
 
 from __future__ import annotations
 
@@ -29,22 +28,22 @@ PREFIX = "SWMKEY-1-"
 
 
 def as_text(key: bytes) -> str:
-    """`SWMKEY-1-...`, as Swarm writes it."""
+    """Format an unlock key as `SWMKEY-1-...`, as Swarm does."""
     return PREFIX + base64.b64encode(key).decode().rstrip("=")
 
 
 def parse(text: str) -> bytes:
-    """Raises Invalid for what is no unlock key (and does not repeat it)."""
+    """Parse an unlock key. Raises Invalid, without including the text in the message."""
     text = text.strip()
     if not text.startswith(PREFIX):
-        raise Invalid(f"not an unlock key: it begins with {PREFIX}")
+        raise Invalid(f"not an unlock key: it must begin with {PREFIX}")
     body = text.removeprefix(PREFIX)
     try:
         key = base64.b64decode(body + "=" * (-len(body) % 4), validate=True)
     except (binascii.Error, ValueError):
         key = b""
     if len(key) != KEY_BYTES:
-        raise Invalid("the unlock key is cut short or damaged: copy it whole")
+        raise Invalid("the unlock key is truncated or damaged: copy all of it")
     return key
 
 
@@ -58,21 +57,21 @@ class Vault:
         self._node_key = state / "certs" / "node.key"
         self._open_key = run / "node.key"
         self._key: bytes | None = None
-        """What the file on disk is known to be locked with."""
+        """The key that the file on disk is known to be locked with."""
 
     @property
     def locked(self) -> bool:
-        """Whether the unlock key is needed. A change of the lock that was cut off half way leaves the keys in clear,
-        and is made up for by the next `follow`."""
+        """Whether the unlock key is needed. An interrupted change of the lock leaves the keys unencrypted, and the next
+        `follow` completes it."""
         return self._locked.exists() and not self._seal_key.exists()
 
     def load(self) -> Sealer:
-        """The sealing key that lies in clear. Raises Fatal."""
+        """Load the store's encryption key from its unencrypted file. Raises Fatal."""
         return Sealer.load(self._seal_key)
 
     def open(self, text: str) -> Sealer:
-        """Unlock: the sealing key for the caller, the node's key for the agent. Raises Invalid for what is no key,
-        PermissionDenied for the wrong one, Fatal for damage."""
+        """Unlock the keys: return the store's key, and write the node's key for the agent. Raises Invalid for a
+        malformed key, PermissionDenied for the wrong one, and Fatal if the file is unreadable."""
         key = parse(text)
         try:
             data = Sealer(key).open(self._locked.read_bytes())
@@ -82,8 +81,8 @@ class Vault:
             ) from None
         except Fatal:
             raise PermissionDenied(
-                "this is not the key that this manager was locked with: where the key was rotated while it was down, "
-                "that is the one from before"
+                "this is not the key that this manager was locked with: if the key was rotated while the "
+                "manager was down, use the previous key"
             ) from None
         held = json.loads(data)
         write_private(self._open_key, held["node_key"].encode())
@@ -91,7 +90,7 @@ class Vault:
         return Sealer(*(bytes.fromhex(line) for line in held["seal_keys"]))
 
     def follow(self, sealer: Sealer, text: str) -> bool:
-        """Have the disk locked with this unlock key, "" for none. True when that was to be done."""
+        """Lock the keys on disk with this unlock key, or unlock them for "". Returns whether anything changed."""
         if not text:
             return self._in_clear(sealer)
         key = parse(text)
@@ -121,7 +120,7 @@ class Vault:
 
 
 def _link(path: Path, target: Path) -> None:
-    """Put a link in the place of a file, at once."""
+    """Atomically replace a file with a symlink."""
     scratch = path.with_name(f".{path.name}.link")
     scratch.unlink(missing_ok=True)
     scratch.symlink_to(target)
@@ -129,7 +128,7 @@ def _link(path: Path, target: Path) -> None:
 
 
 def _overwrite(path: Path) -> None:
-    """Write over a file that is about to go. File systems that copy on write, and flash, may keep the old blocks."""
+    """Overwrite a file before it is deleted. Copy-on-write file systems and flash storage may keep the old blocks."""
     with contextlib.suppress(FileNotFoundError), open(path, "r+b") as file:
         file.write(secrets.token_bytes(path.stat().st_size))
         file.flush()

@@ -1,4 +1,4 @@
-"""A manager that is locked: it answers on its local socket alone, and that it is locked, until it gets the key."""
+"""Runs a locked manager, which serves only its local socket and reports that it is locked until it gets the key."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ log = logging.getLogger(__name__)
 
 
 class LockedControl:
-    """Every method of Control, answered by how to unlock."""
+    """Answers every Control method with an error that explains how to unlock."""
 
     def __init__(self) -> None:
         for method in METHODS:
@@ -41,7 +41,7 @@ class LockedControl:
 
 
 class Unlocking:
-    """The service `Lock` of a manager that is locked."""
+    """The `Lock` service of a locked manager."""
 
     def __init__(self, vault: Vault) -> None:
         self._vault = vault
@@ -55,14 +55,14 @@ class Unlocking:
 
 
 class NotLocked:
-    """The service `Lock` of a manager that is not."""
+    """The `Lock` service of an unlocked manager."""
 
     async def unlock(self, request: UnlockRequest, peer: Peer) -> Empty:
         raise Conflict("this manager is not locked")
 
 
 class VaultService:
-    """The service `Vault`, on a socket that root alone reaches."""
+    """The `Vault` service, on a socket that only root can access."""
 
     def __init__(self, sealer: Sealer) -> None:
         self._sealer = sealer
@@ -72,12 +72,12 @@ class VaultService:
 
 
 def inner_socket(config: NodeConfig) -> Path:
-    """Where the manager answers what comes in by its sockets for people."""
+    """Return the internal gRPC socket to which the manager's user-facing sockets forward."""
     return config.run / "manager" / "grpc.sock"
 
 
 def local_server(path: Path, **handlers: object) -> grpc.aio.Server:
-    """For these services, at a socket that root alone reaches."""
+    """Create a gRPC server for these services on a socket that only root can access."""
     path.parent.mkdir(mode=0o700, exist_ok=True)
     path.unlink(missing_ok=True)
     server = grpc.aio.server(options=SERVER_OPTIONS)
@@ -88,10 +88,10 @@ def local_server(path: Path, **handlers: object) -> grpc.aio.Server:
 
 
 async def unlocked(config: NodeConfig, vault: Vault) -> Sealer | None:
-    """The sealing key, once somebody has unlocked this manager; None on SIGTERM."""
+    """Wait until this manager is unlocked and return the store's key, or None on SIGTERM."""
     if not vault.locked:
         return vault.load()
-    log.warning("this manager is locked: `pyswarm unlock` unlocks it")
+    log.warning("this manager is locked: unlock it with `pyswarm unlock`")
     inner, unlocking = inner_socket(config), Unlocking(vault)
     server = local_server(inner, Control=LockedControl(), Lock=unlocking)
     local = LocalSocket(config.socket, inner, SOCKET_GROUP)

@@ -1,8 +1,7 @@
-"""Sealing of secrets at rest: what lies in the store is useless without the managers' key.
+"""Encryption of secrets at rest ("sealing"), so that the store is useless without the managers' key.
 
-AES-256-GCM under a key that every manager keeps in a file of its own state directory (0600). The first byte
-of sealed data says the format, the next four which key; so a wrong key is told apart from damage.
-"""
+It uses AES-256-GCM with a key that each manager keeps in its state directory (mode 0600). The first byte of sealed data
+is the format and the next four identify the key, so a wrong key can be distinguished from corruption."""
 
 from __future__ import annotations
 
@@ -30,21 +29,21 @@ def new_key() -> bytes:
 
 
 class Sealer:
-    """Seals with the first key, opens with any of them (so that a key can be replaced)."""
+    """Encrypts with the first key and decrypts with any of them, so that a key can be rotated."""
 
     def __init__(self, *keys: bytes) -> None:
         if not keys or any(len(key) != KEY_BYTES for key in keys):
-            raise Invalid(f"a sealing key has {KEY_BYTES} bytes")
+            raise Invalid(f"an encryption key must have {KEY_BYTES} bytes")
         self._ciphers = {_key_id(key): AESGCM(key) for key in keys}
         self._keys = keys
 
     @property
     def keys(self) -> Sequence[bytes]:
-        """To hand to a joining manager, over mutual TLS, and into backups."""
+        """The keys, for backups and for sending to a joining manager over mutual TLS."""
         return self._keys
 
     def seal(self, data: bytes) -> bytes:
-        """Empty data stays empty: absence is no secret."""
+        """Encrypt data. Empty data stays empty, because its absence is not a secret."""
         if not data:
             return b""
         name, cipher = next(iter(self._ciphers.items()))
@@ -53,51 +52,53 @@ class Sealer:
         return header + nonce + cipher.encrypt(nonce, data, header)
 
     def open(self, sealed: bytes) -> bytes:
-        """The inverse. Raises Fatal: sealed under a key that is not there, or damaged."""
+        """Decrypt data. Raises Fatal if its key is missing or it is corrupt."""
         if not sealed:
             return b""
         header, rest = sealed[:_HEADER], sealed[_HEADER:]
         if header[:1] != _FORMAT or len(rest) <= _NONCE_BYTES:
-            raise Fatal("sealed data in the store is damaged: restore a backup")
+            raise Fatal("encrypted data in the store is damaged: restore a backup")
         cipher = self._ciphers.get(header[1:])
         if cipher is None:
             raise Fatal(
-                "data in the store was sealed under another key than this manager has: put back its file "
+                "data in the store was encrypted with another key than this manager has: restore its file "
                 "`seal.key` from a backup, or let this manager leave and join again"
             )
         try:
             return cipher.decrypt(rest[:_NONCE_BYTES], rest[_NONCE_BYTES:], header)
         except InvalidTag:
-            raise Fatal("sealed data in the store is damaged: restore a backup") from None
+            raise Fatal("encrypted data in the store is damaged: restore a backup") from None
 
     def save(self, path: Path) -> None:
-        """Keep the keys in a file that only its owner may read, written whole or not at all."""
+        """Write the keys atomically to a file that only its owner can read."""
         write_private(path, "".join(f"{key.hex()}\n" for key in self._keys).encode())
 
     @classmethod
     def load(cls, path: Path) -> Sealer:
-        """Raises Fatal when the file is missing, damaged, or open to others."""
+        """Load the keys. Raises Fatal if the file is missing, corrupt or accessible to other users."""
         try:
             text = path.read_text()
             mode = path.stat().st_mode
         except OSError as error:
             raise Fatal(
-                f"cannot read the sealing key {path} ({error.strerror}): put it back from a backup, or let "
-                "this manager leave and join again"
+                f"cannot read the encryption key {path} ({error.strerror}): restore it from a backup, or "
+                "let this manager leave and join again"
             ) from None
         if mode & 0o077:
-            raise Fatal(f"the sealing key {path} is open to others: change that with `chmod 600 {path}`")
+            raise Fatal(
+                f"the encryption key {path} is accessible to other users: fix that with `chmod 600 {path}`"
+            )
         try:
             return cls(*(bytes.fromhex(line) for line in text.split()))
         except (ValueError, Invalid):
             raise Fatal(
-                f"the sealing key {path} is damaged: put it back from a backup, or let this manager leave "
+                f"the encryption key {path} is damaged: restore it from a backup, or let this manager leave "
                 "and join again"
             ) from None
 
     @classmethod
     def create(cls, path: Path) -> Sealer:
-        """A new key in a new file. Raises FileExistsError rather than lose one."""
+        """Create a new key in a new file. Raises FileExistsError instead of overwriting a key."""
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600))
         sealer = cls(new_key())
         sealer.save(path)

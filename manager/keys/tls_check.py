@@ -1,9 +1,7 @@
-"""Whether certificates are believed where it counts: by the two ends of a connection, as managers and agents have it,
-in memory.
+"""Tests certificates with an in-memory mutual TLS handshake, like those between managers and agents.
 
-A root that looks well may still be refused by those who verify what it signs (its key usage, its purposes, names that
-it may not sign for), and then nobody can tell the managers to take another one. So it is tried before.
-"""
+A root that looks valid can still fail verification because of its key usage, purposes or name constraints. After that,
+no client could connect to tell the managers to use another root, so each root is tested first."""
 
 from __future__ import annotations
 
@@ -15,14 +13,14 @@ from pyswarm.errors import Invalid
 from pyswarm.transport import pki
 
 _NO_CHECK_TIME = 0x200000
-"""OpenSSL's X509_V_FLAG_NO_CHECK_TIME: the caller's clock has judged that already."""
+"""OpenSSL's X509_V_FLAG_NO_CHECK_TIME. The caller has already checked validity with its own clock."""
 _TURNS = 10
-"""More than any handshake takes."""
+"""More steps than any handshake takes."""
 
 
 def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = "") -> None:
-    """That nodes believe what the root signs: who trusts it, and, while it takes the place of the root `before`, who
-    trusts that one alone and is shown the `chain`. Raises Invalid."""
+    """Check that certificates signed by the root are accepted by nodes that trust it and, during a rotation, by nodes
+    that trust only the root `before` and receive the `chain`. Raises Invalid."""
     subject = pki.Subject("trial", "manager", "trial", ("127.0.0.1",))
     check_signed(pki.issue(root, subject, now, chain=chain.encode()), root.cert)
     if before:
@@ -30,13 +28,13 @@ def check_root(root: pki.KeyPair, now: float, *, chain: str = "", before: str = 
 
 
 def check_signed(pair: pki.KeyPair, trust: bytes | str) -> None:
-    """That a manager with this certificate and one who trusts these roots can talk. Raises Invalid."""
+    """Raise Invalid unless a peer that trusts these roots accepts a manager with this certificate."""
     if reason := refusal(pair, trust, flags=_NO_CHECK_TIME):
-        raise Invalid(f"the CA cannot serve: a certificate that it has signed is refused: {reason}")
+        raise Invalid(f"the CA cannot be used: a certificate that it has signed is refused: {reason}")
 
 
 def refusal(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
-    """Why two managers with this certificate, which trust these roots, would not talk; "" if they would."""
+    """Return why a handshake between two managers with this certificate and these roots fails, or "" if it succeeds."""
     with tempfile.TemporaryDirectory(prefix="pyswarm-") as directory:
         cert, key = Path(directory, "cert"), Path(directory, "key")
         cert.write_bytes(pair.cert)
@@ -49,7 +47,7 @@ def refusal(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
                 context.load_verify_locations(cadata=trust if isinstance(trust, str) else trust.decode())
                 context.verify_mode = ssl.CERT_REQUIRED
                 context.verify_flags |= flags
-            _talk(*contexts)
+            _handshake(*contexts)
         except ssl.SSLCertVerificationError as error:
             return error.verify_message
         except ssl.SSLError as error:
@@ -57,7 +55,7 @@ def refusal(pair: pki.KeyPair, trust: bytes | str, *, flags: int = 0) -> str:
     return ""
 
 
-def _talk(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
+def _handshake(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [
         client.wrap_bio(to_client, to_server, server_hostname=pki.MANAGER_NAME),
@@ -72,4 +70,4 @@ def _talk(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
                 pass
         if not ends:
             return
-    raise ssl.SSLError("the handshake does not end")
+    raise ssl.SSLError("the handshake does not finish")

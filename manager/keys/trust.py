@@ -1,5 +1,5 @@
-"""Which root CA signs, and which are trusted: now, and while one takes the place of another; and which
-certificates of nodes are good, and which are not any more. Pure."""
+"""Determines the signing root and the trusted roots, also during a rotation, and tracks issued and revoked node
+certificates. Pure."""
 
 from __future__ import annotations
 
@@ -13,42 +13,42 @@ from pyswarm.transport import pki
 
 @dataclass(frozen=True, slots=True)
 class Signer:
-    """The root that signs now: during a rotation the new one."""
+    """The current signing root, which during a rotation is the new one."""
 
     cert: str
     key: bytes
-    """Sealed; empty when an external CA has it."""
+    """Encrypted, or empty if an external CA has the key."""
     chain: str = ""
-    """What goes along with each certificate: the root, certified by the one before it."""
+    """Appended to each certificate: this root, cross-signed by the previous one."""
 
 
 def signer_of(ca: RootCA) -> Signer:
-    """The root that signs now."""
+    """Return the current signing root."""
     if ca.rotation is not None:
         return Signer(ca.rotation.cert, ca.rotation.key, ca.rotation.cross_signed)
     return Signer(ca.cert, ca.key)
 
 
 def trust_of(ca: RootCA) -> str:
-    """The roots (PEM) that nodes are to trust now: two during a rotation."""
+    """Return the roots (PEM) that nodes must trust, two during a rotation."""
     return ca.cert if ca.rotation is None else pki.bundle([ca.cert, ca.rotation.cert])
 
 
 NO_CERTIFICATE: Mapping[str, Any] = {"certificate_serial": "", "certificates": ()}
-"""The fields of a node whose certificates were revoked: its agent asks for another one. (`Any`: they are of several
-types.)"""
+"""The field values for a node whose certificates were revoked, which make its agent request a new one. `Any`, because
+their types differ."""
 
 
 def issued(node: Node, who: pki.Identity, now: float) -> Node:
-    """The record of a node that was given this certificate."""
+    """Return the node's record with this newly issued certificate."""
     good = [c for c in node.certificates if c.until > now and c.serial != who.serial]
     given = IssuedCertificate(serial=who.serial, until=who.not_after)
     return replace(node, certificate_serial=who.serial, certificates=(*good, given))
 
 
 def revoked(cluster: Cluster, node: Node, now: float) -> Cluster:
-    """The record with all certificates of a node revoked (it was demoted or removed), and without those that have
-    ended by themselves."""
+    """Return the cluster record with all certificates of a demoted or removed node revoked, dropping expired
+    entries."""
     going = {c.serial: c.until for c in node.certificates if c.until > now}
     if node.certificate_serial:
         life = max(cluster.spec.node_cert_expiry, pki.MIN_NODE_LIFE)

@@ -103,8 +103,8 @@ def test_tokens_that_are_not_right(target: Cluster, tmp_path: Path) -> None:
     other = "0" if manager[-1] != "0" else "1"
     before = nodes(target)
     for bad, words in (
-        (token, "not valid (any more)"),  # rotated
-        (manager[:-1] + other, "not valid (any more)"),  # guessed
+        (token, "join token is not valid"),  # rotated
+        (manager[:-1] + other, "join token is not valid"),  # guessed
         (manager[:-5], "cut short"),
         (manager[:30], "not a join token"),
         (manager.replace("-", "", 1), "not a join token"),

@@ -91,7 +91,7 @@ def test_an_operator_deploys_a_stack_of_their_own(shared: Cluster, tmp_path: Pat
     assert "may not deploy stack others" in other.stderr
     file.write_text(STACK % '"/:/host"')
     taken = far(home, "stack", "deploy", "-c", str(file), "people")
-    assert "wants more of its node than ann may give it (bind /)" in taken.stderr, taken
+    assert "needs more access to its node than ann may grant (bind /)" in taken.stderr, taken
     removed = far(home, "stack", "rm", "people")
     assert removed.returncode == 0, removed
     shared.cli("volume", "rm", "people_data")
@@ -105,7 +105,7 @@ def test_a_users_context_and_session_are_held_to_the_role(shared: Cluster, tmp_p
     assert far(home, "node", "ls", "-q").stdout.split() == [shared.config.node_id]
     for command in (("secret", "create", "s", str(file)), ("join-token", "worker"), ("user", "ls")):
         refused = far(home, *command)
-        assert refused.returncode == 1 and "needs the role" in refused.stderr, (command, refused)
+        assert refused.returncode == 1 and "this requires the" in refused.stderr, (command, refused)
 
     port = shared.config.ports.join + 9  # the kernel gives it to nobody meanwhile
     shared.cli("swarm", "update", "--ui-addr", f"127.0.0.1:{port}")

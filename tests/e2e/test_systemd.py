@@ -98,7 +98,7 @@ def test_units_are_enabled_and_hold_what_is_theirs(machine: SystemdMachine) -> N
         (4, True) if driver == "systemd" else (0, False)
     )
     assert "etcd" in machine.run("systemd-cgls", "--no-pager", "-u", MANAGER)
-    assert "this manager leads" in machine.run("journalctl", "--no-pager", "-u", MANAGER)
+    assert "this manager is now the leader" in machine.run("journalctl", "--no-pager", "-u", MANAGER)
 
 
 @pytest.mark.parametrize("unit", [AGENT, MANAGER])

@@ -273,7 +273,7 @@ def test_a_full_network_is_said_and_goes_on_when_an_address_is_free() -> None:
     [reason] = reasons(rounds, web)
     assert reason == (
         "network net is full: no free address in 10.9.0.0/29; "
-        "remove tasks from it or use a network with a wider subnet"
+        "remove tasks from it or use a network with a larger subnet"
     )
     first = rounds.tasks(web)[0]
     rounds.set_state(first, state=TaskState.RUNNING, desired=TaskState.SHUTDOWN)
@@ -330,7 +330,7 @@ def test_addresses_that_were_asked_for() -> None:
     ("asked", "expected"),
     [
         ("10.0.0.1", "address 10.0.0.1 of network net is reserved: choose another"),
-        ("10.7.0.1", "address 10.7.0.1 does not lie in network net (10.0.0.0/24)"),
+        ("10.7.0.1", "address 10.7.0.1 is not in network net (10.0.0.0/24)"),
         ("ten", "'ten' is not an address on network net"),
         ("10.0.0.2", "address 10.0.0.2 of network net is in use by service db"),
     ],
@@ -532,7 +532,7 @@ def test_automatic_ports_can_run_out() -> None:
     web = service("web", ports=[PortConfig(target_port=80)], created=2)
     rounds.put(web, *new(web, 1))
     assert reasons(rounds, web) == [
-        "every tcp port from 30000 to 32767 is published: name a port for target 80"
+        "every tcp port from 30000 to 32767 is published: specify a published port for target 80"
     ]
 
 

@@ -49,9 +49,9 @@ BAD: list[tuple[NetworkSpec, type[PyswarmError], str]] = [
     (spec(pool(ip_range="10.9.0.0/16")), Invalid, "do you mean 10.9.0.0/16?|does not lie in"),
     (spec(pool(aux_addresses={"a": "10.8.0.1"})), Invalid, "aux_addresses.a: 10.8.0.1 does not lie"),
     (spec(pool("10.0.0.0/16")), Conflict, "overlaps 10.0.0.0/24 of network there"),
-    (spec(pool("192.168.7.0/24")), Conflict, "overlaps 192.168.0.0/16 of the machines' own network"),
+    (spec(pool("192.168.7.0/24")), Conflict, "overlaps 192.168.0.0/16 of the hosts' own network"),
     (spec(pool("10.77.0.0/16")), Conflict, "overlaps 10.77.0.0/24 of network asking"),
-    (spec(ingress=True), Conflict, "ingress is the ingress network already"),
+    (spec(ingress=True), Conflict, "ingress is already the ingress network"),
     (spec(ingress=True, internal=True), Invalid, "neither internal nor attachable"),
 ]
 
@@ -83,5 +83,5 @@ def test_a_lan_network_may_have_the_machines_own_subnet(kind: str) -> None:
     check_network(cluster().view, lan, exclude=own)
     (given,) = SubnetAllocator(own).pools([], Network(id="n", spec=lan), "c", ClusterSpec())
     assert given.subnet == own[0]
-    with pytest.raises(Conflict, match="machines' own network"):
+    with pytest.raises(Conflict, match="hosts' own network"):
         check_network(cluster().view, spec(pool(own[0])), exclude=own)

@@ -77,7 +77,7 @@ def test_a_ca_that_was_brought_is_checked(authority: Authority) -> None:
 
 
 def test_external_ca_signs_nothing_here(authority: Authority, cluster: Cluster) -> None:
-    with pytest.raises(Conflict, match="kept outside"):
+    with pytest.raises(Conflict, match="uses an external CA"):
         authority.root(replace(cluster, root_ca=replace(cluster.root_ca, key=b"")))
 
 
@@ -247,7 +247,7 @@ async def test_concurrent_change_of_the_record_is_not_lost(
 
 async def test_before_the_cluster_has_a_record(authority: Authority) -> None:
     service = CAService(MemoryStore(), authority, Clock(), lambda: ())
-    with pytest.raises(NotFound, match="no record of itself"):
+    with pytest.raises(NotFound, match="has not been created yet"):
         await service.get_root_ca(Empty(), ANYONE)
 
 

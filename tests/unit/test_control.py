@@ -335,7 +335,7 @@ async def test_a_reader_of_events_that_is_too_slow_is_told_and_costs_no_memory(
         await anext(stream)
         for number in range(6):
             await create(leader, config=ConfigSpec(name=f"c{number}", data=b"x"))
-        with pytest.raises(Unavailable, match="not read as fast"):
+        with pytest.raises(Unavailable, match="not read fast enough"):
             async for _ in stream:
                 pass
         await create(leader, config=ConfigSpec(name="last", data=b"x"))
@@ -436,7 +436,7 @@ async def test_streams_begin_with_what_to_do() -> None:
     ended = replace(ended, status=replace(ended.status, state=ended.status.state.FAILED))
     async with leading(objects=[node("n1"), ended]) as leader:
         for stream in (leader.control.exec(nothing(), ADMIN), leader.control.command(nothing(), ADMIN)):
-            with pytest.raises(Invalid, match="starts with a message"):
+            with pytest.raises(Invalid, match="must start with a message"):
                 await anext(stream)
         with pytest.raises(Conflict, match="is not running"):
             await anext(leader.control.exec(start(), ADMIN))

@@ -216,7 +216,7 @@ async def test_a_request_that_stays_stale_is_given_up(monkeypatch: pytest.Monkey
     async with running() as rig:
         for _ in range(module.MAX_ATTEMPTS):
             rig.store.refuse(StaleWrite("a service named web exists already"))
-        with pytest.raises(Conflict, match="all the time"):
+        with pytest.raises(Conflict, match="keep being changed"):
             await rig.controller.submit(create("web"))
         assert (await rig.controller.submit(create("web"))).spec.name == "web"
 
@@ -305,7 +305,7 @@ async def test_losing_the_lead_during_a_commit_tells_the_sender_that_the_outcome
         request = asyncio.ensure_future(rig.controller.submit(create("web")))
         await rig.store.waiting.wait()
         rig.task.cancel()
-        with pytest.raises(Unavailable, match="look whether it happened"):
+        with pytest.raises(Unavailable, match="check whether it was applied"):
             await request
         assert rig.names() == []
 

@@ -257,8 +257,8 @@ def test_prune_takes_what_is_not_named_and_leaves_what_others_use() -> None:
     assert world.all(Service)["shop_old"].pending_delete
     assert not world.all(Network)["shop_net"].pending_delete
     assert sorted(response.warnings) == [
-        "network shop_net stays: it is in use by the service(s) guest",
-        "secret shop_lent stays: it is in use by the service(s) guest",
+        "network shop_net was not removed: it is in use by the service(s) guest",
+        "secret shop_lent was not removed: it is in use by the service(s) guest",
     ]
 
 
@@ -296,7 +296,7 @@ def test_a_volume_follows_the_file_and_a_network_takes_its_labels() -> None:
     assert (world.all(Volume)["shop_data"].spec, world.all(Network)["shop_net"].spec) == (moved, named)
     response = world.deploy(volumes=(replace(volume, labels={}),))
     assert actions(response) == [("volume", "shop_data", "unchanged")]
-    assert "not the stack's own" in response.warnings[0]
+    assert "does not belong to the stack" in response.warnings[0]
 
 
 def test_a_network_of_another_shape_is_refused() -> None:

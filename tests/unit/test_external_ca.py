@@ -73,7 +73,7 @@ async def test_workers_and_people_get_theirs_too(server: CfsslServer) -> None:
     cert = await authority.sign_soon(cluster, request(), Node(id="w1"))
     assert pki.identity(cert).role == "worker"
     assert pki.identity(authority.sign_client(cluster, "laptop", request())).role == "client"
-    with pytest.raises(Conflict, match="kept outside"):
+    with pytest.raises(Conflict, match="uses an external CA"):
         authority.root(cluster)
 
 
@@ -88,8 +88,8 @@ BAD: dict[str, tuple[Answer, str]] = {
     "refused": (lambda ca, other, body: (200, failure("policy says no")), "policy says no"),
     "refused with a code": (lambda ca, other, body: (403, failure("who are you")), "who are you"),
     "a code alone": (lambda ca, other, body: (500, b"oops"), "answered 500"),
-    "not JSON": (lambda ca, other, body: (200, b"<html>"), "not cfssl's"),
-    "JSON of another form": (lambda ca, other, body: (200, b"[1]"), "not cfssl's"),
+    "not JSON": (lambda ca, other, body: (200, b"<html>"), "not in cfssl's format"),
+    "JSON of another form": (lambda ca, other, body: (200, b"[1]"), "not in cfssl's format"),
     "not a certificate": (lambda ca, other, body: (200, success(b"hello")), "not a certificate"),
     "too long": (lambda ca, other, body: (200, b"x" * (1024 * 1024 + 1)), "too long"),
     "of another root": (
@@ -179,7 +179,7 @@ def test_a_root_goes_outside_and_comes_back(server: CfsslServer) -> None:
     assert back.root_ca.rotation is not None
     for trust in (cert, back.root_ca.rotation.cert):
         pki.verify(signed, trust, time.time())
-    with pytest.raises(Invalid, match="cannot be replaced by another"):
+    with pytest.raises(Invalid, match="cannot be replaced directly by another"):
         other = RotateCARequest(
             cert=pki.create_root(time.time()).cert.decode(), external_cas=(ExternalCA(url=server.url),)
         )
@@ -192,7 +192,7 @@ def test_the_option(tmp_path: Path) -> None:
     found = parse(f"protocol=cfssl,url=https://ca:8888/sign,cacert={tmp_path}/ca.pem")
     assert found == ExternalCA(url="https://ca:8888/sign", ca_cert=root)
     for text, words in (
-        ("https://ca", "none of protocol"),
+        ("https://ca", "not one of protocol"),
         ("protocol=vault,url=https://ca", "protocol=cfssl"),
         ("protocol=cfssl,url=http://ca", "https://"),
         ("protocol=cfssl", "https://"),

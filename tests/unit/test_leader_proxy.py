@@ -232,7 +232,7 @@ async def test_a_write_whose_leader_was_lost_is_not_repeated(elsewhere: tuple[st
     await asyncio.sleep(0.05)
     proxy.leader_is_self(Handler())
     proxy.leader_is(None)
-    with pytest.raises(Unavailable, match="not known whether"):
+    with pytest.raises(Unavailable, match="may or may not have been applied"):
         await removal
 
 

@@ -58,7 +58,7 @@ def test_locked_keys_are_on_the_disk_no_more(config: NodeConfig) -> None:
     assert all(k.hex().encode() not in held and k not in held for k in sealer.keys)
     assert vault(config).locked
     assert config.cert("node.key") == node_key, "the agent works on: the tmpfs has it"
-    with pytest.raises(Fatal, match="sealing key"):
+    with pytest.raises(Fatal, match="encryption key"):
         vault(config).load()
 
 
@@ -90,7 +90,7 @@ def test_rotated_key_replaces_the_old_one(config: NodeConfig) -> None:
     sealer, old, new = opened.load(), lock.as_text(new_key()), lock.as_text(new_key())
     opened.follow(sealer, old)
     assert opened.follow(sealer, new)
-    with pytest.raises(PermissionDenied, match="from before"):
+    with pytest.raises(PermissionDenied, match="use the previous key"):
         vault(config).open(old)
     assert vault(config).open(new).keys == sealer.keys
 

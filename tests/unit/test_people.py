@@ -163,7 +163,7 @@ def test_commands_to_nodes_are_for_administrators_unless_there_is_a_rule():
     assert set(command_permissions.RULES) <= known
     operator = Access(name="bob", grants=(Grant(role="operator"),))
     for verb in known - set(command_permissions.RULES):
-        with pytest.raises(PermissionDenied, match="needs the role admin"):
+        with pytest.raises(PermissionDenied, match="requires the admin role"):
             command_permissions.judge(operator, None, NodeCommand(verb=verb))
     makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
     assert not makers & set(command_permissions.RULES), (
@@ -279,7 +279,7 @@ POWER = {
 async def test_power_over_a_node_is_for_administrators(name):
     async with cluster() as c:
         for peer in (await c.person("ann", SHOP), await c.person("bob", Grant(role="operator"))):
-            with pytest.raises(PermissionDenied, match="wants more of its node"):
+            with pytest.raises(PermissionDenied, match="needs more access to its node"):
                 await c.create(peer, service=service(**POWER[name]))
         boss = await c.person("boss", Grant(role="admin"))
         assert (await c.create(boss, service=service(**POWER[name]))).spec.name == "shop_web"
@@ -368,7 +368,7 @@ async def test_the_machines_own_network_is_an_administrators_to_give():
         lan = Driver(name="macvlan", options={"parent": "eth0"})
         pool = IpamPool(subnet="192.168.7.0/24")
         await c.create(ann, network=of("shop", "front", NetworkSpec))
-        with pytest.raises(PermissionDenied, match="the machines' own network"):
+        with pytest.raises(PermissionDenied, match="macvlan and ipvlan"):
             await c.create(ann, network=of("shop", "lan", NetworkSpec, driver=lan, ipam=(pool,)))
 
 
@@ -465,7 +465,7 @@ async def test_changed_rights_count_at_once_and_end_streams():
             await c.deploy(ann, "shop", service())
         await c.api.info(Empty(), ann)
         await c.api.save_user(SaveUserRequest(name="ann", renew=True), ROOT)
-        with pytest.raises(PermissionDenied, match="new ones"):
+        with pytest.raises(PermissionDenied, match="contexts were revoked"):
             await c.api.info(Empty(), ann)
         bob = await c.person("bob", SHOP)
         await c.api.remove_user(RemoveUserRequest(name="bob"), ROOT)
@@ -523,7 +523,7 @@ async def test_sessions_end_with_the_password_and_cannot_be_used_again():
         with pytest.raises(PermissionDenied, match="sign in"):
             await c.api.info(Empty(), sessions[0])
         await c.api.info(Empty(), sessions[1])
-        with pytest.raises(PermissionDenied, match="not right"):
+        with pytest.raises(PermissionDenied, match="incorrect user name or password"):
             await c.api.set_password(
                 SetPasswordRequest(password="battery staple horse", current="guess"), sessions[1]
             )

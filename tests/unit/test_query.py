@@ -177,5 +177,5 @@ def test_a_long_list_comes_in_parts_that_put_together_are_the_whole(monkeypatch:
             break
     assert found == [each for each in whole if each.id != "t03"]
     assert query.page(whole, "task", None) == (whole, ""), "as clients of old ask"
-    with pytest.raises(Invalid, match="not where a part of a list begins"):
+    with pytest.raises(Invalid, match="not a valid page cursor"):
         query.page(whole, "task", "x")

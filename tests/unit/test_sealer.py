@@ -27,7 +27,7 @@ def test_nothing_stays_nothing() -> None:
 def test_another_key_and_damage_are_told_apart() -> None:
     sealer = Sealer(new_key())
     sealed = sealer.seal(b"secret")
-    with pytest.raises(Fatal, match="under another key"):
+    with pytest.raises(Fatal, match="with another key"):
         Sealer(new_key()).open(sealed)
     for position in (5, len(sealed) - 1):
         broken = bytearray(sealed)

@@ -133,7 +133,7 @@ def test_a_restore_ends_although_the_volume_had_no_home():
 
 def test_a_lost_volume_is_restored_where_its_service_may_run():
     stage, _ = _one_database("node n3", "update db constraint=node.id!=n2", "down n1")
-    with pytest.raises(Conflict, match="may not run there, but on n3"):
+    with pytest.raises(Conflict, match="may not run there; they can run on n3"):
         stage.do("restore data n2")
 
 

@@ -1,5 +1,5 @@
-"""Stands in front of the Control service on the leading manager: lets the users whom the cluster knows call what their
-role allows, and ends their streams as soon as that changes. Administrators pass."""
+"""Enforces roles in front of the Control service on the leader. Users may call what their role allows, and their
+streams end as soon as their role changes. Administrators are not checked."""
 
 from __future__ import annotations
 
@@ -25,11 +25,12 @@ from pyswarm.transport.rpc import Peer, snake
 
 log = logging.getLogger(__name__)
 
-# `Any`: requests and answers of every method.
+# `Any`: the requests and responses of every method.
 
 
 class Guard:
-    """The handler of the Control service for whoever calls. What a user reads and writes is judged behind it."""
+    """Wraps the Control service with a per-method role check. The service itself checks the objects that a user reads
+    and writes."""
 
     def __init__(self, control: Control, controller: Controller, clock: Clock) -> None:
         self._controller = controller
@@ -56,7 +57,7 @@ class Guard:
         async def call(request: Any, peer: Peer) -> AsyncGenerator[Any, None]:
             if peer.role == "user":
                 access = await self._admit(method, peer)
-                asked = self._judged(request, peer) if method.client_stream else request
+                asked = self._authorized_stream(request, peer) if method.client_stream else request
                 messages = self._while_allowed(
                     cast("AsyncGenerator[Any, None]", handler(asked, peer)), peer, access
                 )
@@ -77,8 +78,8 @@ class Guard:
             raise
         return access
 
-    async def _judged(self, messages: AsyncIterator[Any], peer: Peer) -> AsyncGenerator[Any, None]:
-        """The messages of somebody who talks to a node; the first one says what about."""
+    async def _authorized_stream(self, messages: AsyncIterator[Any], peer: Peer) -> AsyncGenerator[Any, None]:
+        """Authorize the first message of an exec or node command stream, then pass all messages on."""
         first = await anext(messages, None)
         if first is None:
             return
@@ -89,7 +90,7 @@ class Guard:
     def _judge(
         self, view: View, first: NodeCommand | ExecInputMessage, peer: Peer
     ) -> NodeCommand | ExecInputMessage:
-        """The message, which names the very task that was looked at."""
+        """Authorize the message, and return it with the exact id of the task that was checked."""
         access = access_of(view, peer, self._clock.now())
         if isinstance(first, NodeCommand):
             command_permissions.judge(access, view, first)
@@ -99,8 +100,8 @@ class Guard:
         task = query.find(view, "task", first.start.task, access.sees)
         if not isinstance(task, Task) or not command_permissions.may_enter(access, task):
             raise PermissionDenied(
-                f"{access.name} may not enter {query.display_name(task)}: that needs the role operator for its stack, "
-                "and admin where it has rights on its node"
+                f"{access.name} may not enter {query.display_name(task)}: this requires the operator role "
+                "for its stack, or the admin role if the container has privileges on its node"
             )
         if first.start.privileged:
             access.need("admin", "run a privileged command")
@@ -118,7 +119,7 @@ class Guard:
             nonlocal end
             if (current := self._now(peer)) is None:
                 _cut(tasks)
-            else:  # look again at its end: it may have been renewed by then
+            else:  # check again when the session expires, because it may have been renewed
                 left = current.until - self._clock.now()
                 end = asyncio.get_running_loop().call_later(left, cut_when_session_ends)
 
@@ -155,7 +156,7 @@ def _cut(tasks: Iterable[asyncio.Task[None]]) -> None:
 
 
 def _changed() -> PermissionDenied:
-    return PermissionDenied("what you may do was changed: ask again")
+    return PermissionDenied("your permissions have changed: try again")
 
 
 def _of_users(changed: Changed) -> bool:

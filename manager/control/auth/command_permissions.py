@@ -1,8 +1,7 @@
-"""What each command to a node's agent (`pyswarm.api.NodeCommand`) needs of a user. Pure.
+"""The role that a user needs for each command to a node's agent (`pyswarm.api.NodeCommand`). Pure.
 
-A verb without a row is for administrators. So is what makes images: builds run as root on their node, and a name that
-is given to an image here may be what somebody else's service starts next.
-"""
+A verb without a rule is for administrators only. That includes everything that creates images: builds run as root on
+the node, and a tag can replace the image that another user's service starts next."""
 
 from __future__ import annotations
 
@@ -23,7 +22,7 @@ Rule = Callable[[Access, View, Arguments], bool]
 
 
 def _somewhere(role: PersonRole) -> Rule:
-    """For who has the role for any stack: images are everybody's, and figures of a node say little."""
+    """Allow users with the role for any stack. Images are shared, and node statistics reveal little."""
     return lambda access, view, arguments: access.may_somewhere(role)
 
 
@@ -32,7 +31,7 @@ def _everywhere(role: PersonRole) -> Rule:
 
 
 def _task(role: PersonRole) -> Rule:
-    """For who has the role for the task's stack."""
+    """Allow users with the role for the task's stack."""
 
     def rule(access: Access, view: View, arguments: Arguments) -> bool:
         task = _meant(view, arguments)
@@ -42,31 +41,34 @@ def _task(role: PersonRole) -> Rule:
 
 
 def _inside(access: Access, view: View, arguments: Arguments) -> bool:
-    """For who could start a command in the task's container."""
+    """Allow users who may exec into the task's container."""
     task = _meant(view, arguments)
     return task is not None and may_enter(access, task)
 
 
 def _top(access: Access, view: View, arguments: Arguments) -> bool:
-    """Its processes, for who sees the task. With free words the node's ps(1) could be made to show others' as its."""
+    """Allow users who can view the task, with common ps(1) options only. Arbitrary options could make it show other
+    containers' processes."""
     return arguments.get("args", "") in ("", "-ef", "aux", "-aux", "auxww", "waux") and _task("viewer")(
         access, view, arguments
     )
 
 
 def may_enter(access: Access, task: Task) -> bool:
-    """Whether they may be in a task's container: its operators, unless it has more power than they could give it."""
+    """Return whether the user may exec into a task's container: its operators may, unless it has privileges that they
+    could not grant."""
     return access.everything or (access.may("operator", stack_of(task)) and not privileges.of_task(task.spec))
 
 
 def _meant(view: View, arguments: Arguments) -> Task | None:
-    """The task that a command names. A container by its own description (`container`) is whatever that says."""
+    """Return the task that a command refers to. Returns None if the command describes its own `container`, which could
+    be anything."""
     id = arguments.get("task")
     return view.get(Task, id) if isinstance(id, str) and not arguments.get("container") else None
 
 
 def _volumes(access: Access, view: View, arguments: Arguments) -> bool:
-    """For who sees all of the volumes that are named."""
+    """Allow users who can view all of the named volumes."""
     names = arguments.get("names")
     if not isinstance(names, list) or not names:
         return access.may("viewer")
@@ -75,7 +77,8 @@ def _volumes(access: Access, view: View, arguments: Arguments) -> bool:
 
 
 def _volume(access: Access, view: View, arguments: Arguments) -> bool:
-    """For operators of the stack that the volume is of, or was: its record goes before its copies."""
+    """Allow operators of the volume's stack. A removed volume is matched by its name, because its record is deleted
+    before its data."""
     name = str(arguments.get("name") or "")
     volume = view.by_name(Volume, name)
     if volume is not None or access.may("operator"):
@@ -96,7 +99,7 @@ RULES: Mapping[str, Rule] = {
     ),
     **dict.fromkeys(("container.forget", "container.prune", "container.update"), _everywhere("operator")),
     "container.connected": _everywhere("operator"),
-    "volume.ls": _somewhere("viewer"),  # and of it what is theirs: `shown`
+    "volume.ls": _somewhere("viewer"),  # filtered by `shown`
     "volume.copies": _volumes,
     "volume.create": _volume,
     "volume.backups": _volume,
@@ -115,7 +118,7 @@ RULES: Mapping[str, Rule] = {
 
 
 def judge(access: Access, view: View, command: NodeCommand) -> None:
-    """Raises PermissionDenied unless they may have a node do this."""
+    """Raise PermissionDenied unless the user may run this command on a node."""
     if access.everything:
         return
     try:
@@ -126,13 +129,13 @@ def judge(access: Access, view: View, command: NodeCommand) -> None:
         raise Invalid(f"{command.verb}: the arguments are not a JSON object")
     rule = RULES.get(command.verb)
     if rule is None:
-        raise PermissionDenied(f"{access.name} may not use {command.verb}: that needs the role admin")
+        raise PermissionDenied(f"{access.name} may not use {command.verb}: this requires the admin role")
     if not rule(access, view, cast("Arguments", arguments)):
         raise PermissionDenied(f"{access.name} has no role that allows {command.verb} here")
 
 
 def _volume_shown(access: Access, view: View, row: Arguments) -> bool:
-    """Whether they see a volume that a node has, or a container that was given it without a name."""
+    """Return whether the user can view a node's volume or, for an anonymous volume, one of its containers."""
     volume = view.by_name(Volume, row["Name"])
     if volume is not None or access.may("viewer"):
         return volume is None or access.sees(volume)
@@ -141,11 +144,11 @@ def _volume_shown(access: Access, view: View, row: Arguments) -> bool:
 
 
 SHOWN: Mapping[str, Rule] = {"volume.ls": _volume_shown}
-"""Verbs that answer with a list, of which people are told what is theirs."""
+"""The verbs whose result is a list, each with the rule that selects the rows that a user may see."""
 
 
 def shown(access: Access, view: View, verb: str, reply: NodeReply) -> NodeReply:
-    """What they are told of the result of a verb in `SHOWN`."""
+    """Filter the result of a verb in `SHOWN` to the rows that the user may see."""
     if access.everything:
         return reply
     rows = [row for row in json.loads(reply.text) if SHOWN[verb](access, view, row)]

@@ -1,8 +1,7 @@
-"""Digests of passwords: scrypt, which costs whoever guesses as much memory as time.
+"""Password hashing with scrypt, which makes guessing expensive in both memory and time.
 
-A digest is its format (1), 16 bytes of salt, and 32 bytes that scrypt (N = 2^15, r = 8, p = 3) makes of both: in a
-quarter of a second, and 32 MiB.
-"""
+A digest consists of its format (1), 16 bytes of salt, and the 32-byte scrypt hash (N = 2^15, r = 8, p = 3). Computing
+one takes a quarter of a second and 32 MiB."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ _SALT_BYTES = 16
 
 
 def check(password: str) -> None:
-    """Raises Invalid for one that nobody should have."""
+    """Raise Invalid if the password is too short or too long."""
     if not SHORTEST <= len(password) <= LONGEST:
         raise Invalid(f"a password must have at least {SHORTEST} characters, and at most {LONGEST}")
 
@@ -35,7 +34,8 @@ def digest(password: str) -> bytes:
 
 
 def fits(password: str, stored: bytes) -> bool:
-    """Whether the digest is of this password. It takes as long when there is none, so that nobody learns who exists."""
+    """Return whether the password matches the digest. It takes just as long without a digest, so timing does not reveal
+    which users exist."""
     there = stored[:1] == _FORMAT and len(password) <= LONGEST
     salt = stored[1 : 1 + _SALT_BYTES] if there else bytes(_SALT_BYTES)
     made = _scrypt(password[:LONGEST], salt)

@@ -1,9 +1,8 @@
-"""What of a service's spec gives its containers more than a container has: the node's files, devices, networks, rights.
+"""Finds the settings in a service spec that give access to the node: its files, devices, networks or privileges. Pure.
 
-Who may ask for it has the node, and with a manager's node the cluster: so it is for administrators. Each field of a
-container is either in `HARMLESS` or has a row in `_ASKED`; one that is in neither counts as power as soon as it is
-used. Pure.
-"""
+Such access means control of the node, and on a manager of the cluster, so only administrators may grant it. Each
+container field is either in `HARMLESS` or has a rule in `_ASKED`; any other field counts as privileged as soon as it is
+set."""
 
 from __future__ import annotations
 
@@ -33,30 +32,31 @@ HARMLESS = frozenset(
         *("secrets", "configs", "device_requests", "mac_address"),
     )
 )
-"""Fields of ContainerSpec that reach nothing outside of the container. Secrets and configs are judged by whose they are
-(`manager.control.auth.rbac`); the kernel takes sysctls of the container's own namespaces alone; `device_requests` name
-what the node's administrator has declared for containers (CDI)."""
+"""The ContainerSpec fields that cannot affect anything outside the container. Secrets and configs are checked by
+ownership (`manager.control.auth.rbac`), only sysctls of the container's own namespaces can be set, and
+`device_requests` are limited to what the node's administrator has declared (CDI)."""
 _CAPABILITIES = (
     "CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL "
     "AUDIT_WRITE IPC_LOCK"
 )
 CAPABILITIES = frozenset(_CAPABILITIES.split())
-"""Those that a container has anyhow, and the right to keep memory out of the swap."""
+"""The default capabilities, plus IPC_LOCK (keeping memory out of swap)."""
 MOUNTS = ("volume", "tmpfs", "image")
 _TMPFS = "size mode uid gid nr_inodes nr_blocks ro rw exec noexec suid nosuid dev nodev noatime relatime"
 TMPFS_OPTIONS = frozenset(_TMPFS.split())
-"""Words of tmpfs(5). Others would make it another mount: `bind` one of the node's files."""
+"""The options of tmpfs(5). Others could turn it into a different mount: `bind` would expose the node's files."""
 OWN = ("", "private", "none", "shareable")
-"""Words for a namespace of the container's own."""
+"""The namespace modes that give the container its own namespace."""
 LOCAL_LOGS = ("", "none", "local", "json-file", "journald")
 _SERVER = re.compile(r"((udp|tcp|tcp\+tls)://)?[\w.:\[\]-]*")
 _LOG_FILES = ("syslog-tls-ca-cert", "syslog-tls-cert", "syslog-tls-key")
 _PLACEHOLDER = re.compile(r"\{\{ *\.(Task\.(Slot|ID|Name)|Service\.(ID|Name)|Node\.(ID|Hostname)) *\}\}")
-"""What a volume's name may have of a template. Others become any text on the node, where nobody judges them."""
+"""The template placeholders allowed in a volume's name. Others could expand to any text on the node, after
+authorization."""
 
 
 def of_task(task: TaskSpec) -> list[str]:
-    """What its container would have beyond its own, in the words of a Compose file."""
+    """Return the task's privileged settings, named as in a Compose file."""
     container = task.container
     found = [word for field in dataclasses.fields(ContainerSpec) for word in _of_field(container, field)]
     if task.runtime:
@@ -69,7 +69,7 @@ def of_task(task: TaskSpec) -> list[str]:
 
 
 def _of_the_node(key: str, value: str) -> bool:
-    """Whether an option of a log driver names a file or a socket there."""
+    """Return whether a log driver option refers to a file or socket on the node."""
     return key in _LOG_FILES or (
         key.endswith("address") and ("unix" in value.lower() or not _SERVER.fullmatch(value))
     )
@@ -89,8 +89,8 @@ def _default(field: dataclasses.Field[Any]) -> Any:
 
 
 def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
-    """What of a change of a volume is an administrator's. restic runs as root, on files of the node; the commands run
-    in whichever container has the volume."""
+    """Return the parts of a volume change that require an administrator. Backups run restic as root on the node's
+    files, and the hooks run in any container that mounts the volume."""
     found = of_driver(spec.driver) if spec.driver != former.driver else []
     new, old = (each.backup and dataclasses.replace(each.backup, every=0.0) for each in (spec, former))
     changed = {
@@ -102,7 +102,7 @@ def of_volume(spec: VolumeSpec, former: VolumeSpec) -> list[str]:
 
 
 def of_driver(driver: Driver | None) -> list[str]:
-    """The same of a volume: the local driver mounts whatever its options say."""
+    """Return a volume driver's privileged settings. The local driver can mount anything that its options specify."""
     if driver is None:
         return []
     if driver.name not in ("", "local"):
@@ -121,7 +121,7 @@ def of_driver(driver: Driver | None) -> list[str]:
 
 
 def _no_tmpfs(options: Iterable[str]) -> str:
-    """The first option that tmpfs does not have; "" for none."""
+    """Return the first option that is not a tmpfs option, or ""."""
     words = (option.partition("=")[0].strip().lower() for option in options)
     return next((word for word in words if word and word not in TMPFS_OPTIONS), "")
 
@@ -164,4 +164,4 @@ _ASKED: Mapping[str, Callable[[Any], Iterable[str]]] = {
     "cgroup_mode": _namespace("cgroup"),
     "oom_score_adj": lambda value: () if value >= 0 else ("oom_score_adj",),
 }
-"""By field (`Any`: each has a type of its own): what of a value is power."""
+"""By field: a function that returns the privileged parts of its value (`Any`, because each field has its own type)."""

@@ -1,14 +1,12 @@
-"""What people may do: their roles, what each method of the control API needs, and what a change may touch. Pure.
+"""Role-based access control: the roles, the role that each control API method needs, and what a change may touch. Pure.
 
-Administrators are not held to anything here: the local socket's users, contexts that name nobody, other managers. A
-user whom the cluster's record knows is judged three times, always on the leading manager:
+Administrators are unrestricted: users of the local socket, contexts without a user, and other managers. A registered
+user is checked in three ways, always on the leader:
 
-- `NEEDS` says for each method which role it wants, and `manager.control.auth.command_permissions` for each command to a
-node;
-- what they read is what they `see`: a role for one stack shows that stack's objects;
-- what they write is judged by what became of it, inside of its transaction: every object that the request has changed
-  has to be theirs, before and after, and a service may use nothing that is not (`manager.control.auth.privileges`).
-"""
+- `NEEDS` gives the role for each method, and `manager.control.auth.command_permissions` for each node command.
+- Reads are filtered by `sees`: a role for one stack shows only that stack's objects.
+- Writes are checked by their result, inside their transaction. The user must own every changed object, before
+  and after, and a service may use only what they own (see also `manager.control.auth.privileges`)."""
 
 from __future__ import annotations
 
@@ -55,7 +53,7 @@ NEEDS: Mapping[str, PersonRole] = {
     "Logs": "viewer",
     "Stats": "viewer",
     "Figures": "viewer",
-    "Command": "viewer",  # and what the verb needs
+    "Command": "viewer",  # plus the role that the verb needs
     "IssueClient": "viewer",  # for themselves
     "SetPassword": "viewer",  # their own
     "SignOut": "viewer",
@@ -74,27 +72,27 @@ NEEDS: Mapping[str, PersonRole] = {
     "RemoveUser": "admin",
     "SignIn": "admin",
 }
-"""The role that a user needs somewhere to call a method of the Control service at all."""
+"""The role that a user needs, for at least one stack, to call each method of the Control service."""
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Somebody, and what they may do."""
+    """A caller and their permissions."""
 
     name: str = ""
-    """For the events."""
+    """Recorded in events."""
     user_id: str = ""
     grants: tuple[Grant, ...] | None = None
-    """None: everything."""
+    """None means unrestricted."""
     until: float = field(default=0.0, compare=False)
-    """Unix time at which their session ends; 0 is never."""
+    """The Unix time at which the session expires, or 0 for never."""
 
     @property
     def everything(self) -> bool:
         return self.grants is None
 
     def may(self, role: PersonRole, stack: str = "") -> bool:
-        """Whether they have the role for the stack; "" is for the whole cluster."""
+        """Return whether the user has the role for the stack ("" for the whole cluster)."""
         if self.grants is None:
             return True
         return any(grant.stack in ("", stack) and RANK[grant.role] >= RANK[role] for grant in self.grants)
@@ -103,18 +101,18 @@ class Access:
         return self.grants is None or any(RANK[grant.role] >= RANK[role] for grant in self.grants)
 
     def stacks(self, role: PersonRole) -> list[str]:
-        """The stacks for which alone they have the role."""
+        """Return the stacks for which the user has a stack-specific grant of the role."""
         return sorted({g.stack for g in self.grants or () if g.stack and RANK[g.role] >= RANK[role]})
 
     def need(self, role: PersonRole, what: str) -> None:
-        """Raises PermissionDenied for who has the role nowhere."""
+        """Raise PermissionDenied unless the user has the role for at least one stack."""
         if not self.may_somewhere(role):
-            raise PermissionDenied(f"{self.name} may not {what}: that needs the role {role}")
+            raise PermissionDenied(f"{self.name} may not {what}: this requires the {role} role")
 
     # ------------------------------------------------------------------------------ reading
 
     def sees(self, obj: Object) -> bool:
-        """Whether an object is shown to them. Nodes are to everybody: tasks name them."""
+        """Return whether the user may view the object. Everyone may view nodes, because tasks refer to them."""
         if self.grants is None or isinstance(obj, (Node, Cluster)) or self.may("viewer", stack_of(obj)):
             return True
         return any(_lent(obj, stack) for stack in self.stacks("viewer"))
@@ -122,30 +120,31 @@ class Access:
     # ------------------------------------------------------------------------------ writing
 
     def judge_stack(self, view: View, request: DeployRequest) -> None:
-        """Raises PermissionDenied unless they may deploy the stack. Names of others are refused before anything is
-        compared with what has them: whether a secret has this content is nobody's to ask."""
+        """Raise PermissionDenied unless the user may deploy the stack. Names outside the stack are rejected before any
+        content is compared, so that a deploy cannot be used to guess a secret."""
         if self.may("operator"):
             return
         if not self.may("operator", request.stack):
             raise PermissionDenied(
-                f"{self.name} may not deploy stack {request.stack}: that needs the role operator for it"
+                f"{self.name} may not deploy stack {request.stack}: this requires the operator role for it"
             )
         specs = (*request.services, *request.networks, *request.volumes, *request.secrets, *request.configs)
         for spec in specs:
             if not spec.name.startswith(f"{request.stack}_") or spec.labels.get(STACK_LABEL) != request.stack:
                 raise PermissionDenied(
-                    f"{self.name} may not deploy {spec.name}: the names of stack {request.stack} begin with "
-                    f"{request.stack}_ (what is there already and lent to it is `external`)"
+                    f"{self.name} may not deploy {spec.name}: names in stack {request.stack} must begin "
+                    f"with {request.stack}_ (declare an existing object that is lent to the stack as "
+                    "`external`)"
                 )
         for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
             self.judge_owner(found)
 
     def judge(self, view: View, changes: Iterable[Changed]) -> None:
-        """Raises PermissionDenied unless they may have changed all of this."""
+        """Raise PermissionDenied unless the user may make all of these changes."""
         if self.grants is None:
             return
         for changed in changes:
-            if _no_wish(changed):
+            if _is_side_effect(changed):
                 continue
             for obj in (changed.before, changed.after):
                 if obj is not None:
@@ -153,9 +152,11 @@ class Access:
             if changed.before is None or _called(changed.before) != _called(changed.obj):
                 self._judge_name(changed.obj)
             if isinstance(changed.after, Network) and changed.after.spec.ingress:
-                raise PermissionDenied("the routing mesh's network is an administrator's to change")
+                raise PermissionDenied("only an administrator may change the ingress network")
             if isinstance(changed.after, Network) and lan_of(changed.after.spec.driver) is not None:
-                raise PermissionDenied("who puts containers on the machines' own network has the role admin")
+                raise PermissionDenied(
+                    "only an administrator may create or change macvlan and ipvlan networks"
+                )
             if isinstance(changed.after, Service):
                 self._judge_service(view, changed.before, changed.after)
             if isinstance(changed.after, Volume):
@@ -168,32 +169,34 @@ class Access:
                 self._refuse(f"secret {_name(changed.after)}", [f"the backups of {name}" for name in backed])
 
     def judge_owner(self, obj: Object) -> None:
-        """Raises PermissionDenied unless it is theirs to change."""
+        """Raise PermissionDenied unless the user may change the object."""
         if self.grants is None:
             return
         if isinstance(obj, (Node, Cluster)):
             raise PermissionDenied(
-                f"{self.name} may not change the {kind_of(obj)}: that needs the role admin"
+                f"{self.name} may not change the {kind_of(obj)}: this requires the admin role"
             )
         stack = stack_of(obj)
         if not self.may("operator", stack):
-            of = f"of stack {stack}" if stack else "of no stack"
+            of = f"in stack {stack}" if stack else "not in a stack"
             raise PermissionDenied(
-                f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {of}: that needs the role operator"
-                + (" for it" if stack else " for the whole cluster")
+                f"{self.name} may not change {kind_of(obj)} {_name(obj)}, which is {of}: this requires the "
+                "operator role" + (" for it" if stack else " for the whole cluster")
             )
 
     def _judge_name(self, obj: Object) -> None:
-        """Who has one stack takes no name that another one may need."""
+        """Require the stack's prefix in names, so that a stack's operator cannot take a name that another stack
+        needs."""
         stack = stack_of(obj)
         for name in (unique_name(obj), *_derived_from(obj)):
             if name and not self.may("operator") and not name.startswith(f"{stack}_"):
                 raise PermissionDenied(
-                    f"{self.name} may not call a {kind_of(obj)} {name}: the names of stack {stack} begin with {stack}_"
+                    f"{self.name} may not name a {kind_of(obj)} {name}: names in stack {stack} must begin "
+                    f"with {stack}_"
                 )
 
     def _judge_ports(self, view: View, before: Object | None, after: Service) -> None:
-        """A published port takes what comes to the node under its number: sign-ins meant for others must not be."""
+        """Reject publishing the nodes' own ports, because the service would receive the logins meant for them."""
         if isinstance(before, Service) and before.spec.endpoint.ports == after.spec.endpoint.ports:
             return
         taken = _own_ports(view)
@@ -207,7 +210,8 @@ class Access:
         )
 
     def _judge_service(self, view: View, before: Object | None, after: Service) -> None:
-        """A service that an administrator gave more power is theirs to scale and to stop, not to run something else."""
+        """Check a service change. If an administrator gave the service privileges, an operator may scale and stop it,
+        but not change what it runs."""
         self._judge_ports(view, before, after)
         if isinstance(before, Service) and _run(before.spec) == _run(after.spec):
             return
@@ -218,34 +222,37 @@ class Access:
     def _refuse(self, what: str, reasons: list[str]) -> None:
         if reasons:
             raise PermissionDenied(
-                f"{what} wants more of its node than {self.name} may give it ({', '.join(reasons)}): that needs the "
-                "role admin"
+                f"{what} needs more access to its node than {self.name} may grant ({', '.join(reasons)}): "
+                "this requires the admin role"
             )
 
 
 def _judge_uses(view: View, spec: ServiceSpec, stack: str) -> None:
-    """Raises PermissionDenied for a service that reaches out of its stack."""
+    """Raise PermissionDenied if a service uses objects outside its stack."""
     refused, container = f"service {spec.name} may not use", spec.task.container
     for obj in _used(view, spec):
         if stack_of(obj) != stack and not _lent(obj, stack):
             raise PermissionDenied(
-                f"{refused} {kind_of(obj)} {_name(obj)}, which is not of stack {stack}: an administrator can lend it "
-                f"with the label {LENT_TO}={stack}"
+                f"{refused} {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: an administrator "
+                f"can lend it with the label {LENT_TO}={stack}"
             )
     for name in _unknown_volumes(view, spec):
         if not name.startswith(f"{stack}_"):
-            raise PermissionDenied(f"{refused} volume {name}: the names of stack {stack} begin with {stack}_")
+            raise PermissionDenied(
+                f"{refused} volume {name}: names in stack {stack} must begin with {stack}_"
+            )
     for labels in (mount.volume_labels for mount in container.mounts):
         if labels.get(STACK_LABEL, stack) != stack or SLOT_OF_LABEL in labels:
-            raise PermissionDenied(f"{refused} labels that make a volume somebody else's")
-    for link in container.links if spec.standalone else ():  # it is given the other one's variables
+            raise PermissionDenied(f"{refused} labels that assign a volume to another owner")
+    # A link passes on the other container's environment
+    for link in container.links if spec.standalone else ():
         other = view.service_named(link.partition(":")[0])
         if other is None or stack_of(other) != stack:
             raise PermissionDenied(f"{refused} the link {link}: stack {stack} has no such container")
 
 
 def access_of(view: View, peer: Peer, now: float) -> Access:
-    """Who calls, and what they may do now. Raises PermissionDenied for somebody whom the cluster knows no more."""
+    """Return the caller and their current permissions. Raises PermissionDenied if the user no longer exists."""
     if peer.role != "user":
         return Access(name=peer.by)
     users = view.cluster.users if view.cluster is not None else ()
@@ -259,13 +266,13 @@ def _of_id(users: Iterable[User], id: str) -> User:
         if user.id == id:
             return user
     raise PermissionDenied(
-        "the user whose context this is was removed, or has got new ones since: ask an administrator for "
+        "this context's user was removed, or their contexts were revoked: ask an administrator for "
         "`pyswarm context export --user NAME`"
     )
 
 
 def _signed_in(users: Iterable[User], token: str, now: float) -> tuple[User, float]:
-    """Whose session it is, and until when."""
+    """Return a session's user and expiry time."""
     digest = session_digest(token)
     for user in users:
         for session in user.sessions:
@@ -275,7 +282,7 @@ def _signed_in(users: Iterable[User], token: str, now: float) -> tuple[User, flo
 
 
 def session_digest(token: str) -> bytes:
-    """What is kept of a session's token, which has 256 random bits."""
+    """Return the digest that is stored for a session token, which has 256 random bits."""
     return hashlib.sha256(token.encode()).digest()
 
 
@@ -283,12 +290,13 @@ def session_digest(token: str) -> bytes:
 
 
 def stack_of(obj: Object) -> str:
-    """The stack that an object belongs to; "" for none."""
+    """Return the stack that an object belongs to, or ""."""
     return labels_of(obj).get(STACK_LABEL, "")
 
 
 def _lent(obj: Object, stack: str) -> bool:
-    """Whether a stack may use what is not its own: the network that every node has, and what an administrator lends."""
+    """Return whether a stack may use an object that it does not own: the default network, or one that an administrator
+    lent to it."""
     if isinstance(obj, Network) and obj.spec.name == DEFAULT_NETWORK and not stack_of(obj):
         return True
     if not isinstance(obj, (Network, Volume, Secret, Config)):
@@ -306,13 +314,14 @@ def _called(obj: Object) -> tuple[str, ...]:
 
 
 def _derived_from(obj: Object) -> list[str]:
-    """Names of what it is a version, or a slot's own, of: a deploy that changes those changes it."""
+    """Return the names of the objects that this one is a version or a per-slot volume of. A deploy that changes those
+    also changes it."""
     labels = obj.spec.labels if isinstance(obj, (Volume, Secret, Config)) else dict[str, str]()
     return [labels[key] for key in (SLOT_OF_LABEL, VERSION_OF_LABEL) if key in labels]
 
 
-def _no_wish(changed: Changed) -> bool:
-    """What follows from a change of something else: a node forgets the copies of a volume that was removed."""
+def _is_side_effect(changed: Changed) -> bool:
+    """Return whether the change is only a side effect, such as a node dropping its copies of a removed volume."""
     before, after = changed.before, changed.after
     if not (isinstance(before, Node) and isinstance(after, Node)):
         return False
@@ -320,8 +329,8 @@ def _no_wish(changed: Changed) -> bool:
 
 
 def _run(spec: ServiceSpec) -> object:
-    """What decides about the power of a service's containers; of those that have any, also where they run, who reaches
-    them, and the labels that their templates read."""
+    """Return the parts of a spec that determine its containers' privileges. For a privileged service that includes
+    placement, published ports, and the labels that templates can read."""
     task = spec.task
     more = (
         (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot)
@@ -332,11 +341,11 @@ def _run(spec: ServiceSpec) -> object:
 
 
 NODE_PORTS = frozenset((22, *range(2375, 2381)))
-"""SSH, Docker's API, and the managers' where nobody has said others."""
+"""SSH, Docker's API and the managers' default ports."""
 
 
 def _own_ports(view: View) -> frozenset[int]:
-    """Ports at which the nodes themselves are reached."""
+    """Return the ports on which the nodes themselves listen."""
     said = [view.settings.ui_addr]
     for node in view.nodes():
         if node.manager_status is not None:
@@ -351,7 +360,7 @@ def _own_ports(view: View) -> frozenset[int]:
 
 
 def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:
-    """What the cluster knows of all that a service uses."""
+    """Yield the existing objects that a service uses."""
     container = spec.task.container
     yield from filter(None, (view.get(Network, network.target) for network in spec.task.networks))
     yield from filter(None, (view.get(Secret, secret.source_id) for secret in container.secrets))
@@ -360,5 +369,5 @@ def _used(view: View, spec: ServiceSpec) -> Iterable[Object]:
 
 
 def _unknown_volumes(view: View, spec: ServiceSpec) -> list[str]:
-    """Volumes that come to be when a task first mounts them, or are on some node already."""
+    """Return the service's volumes that have no record: they are created on first mount, or already exist on a node."""
     return [name for name in named_volumes(spec.task) if view.by_name(Volume, name) is None]

@@ -1,4 +1,4 @@
-"""What readers are shown: objects without what is nobody's to read."""
+"""Removes confidential fields from objects before clients see them."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from pyswarm.specs import ServiceSpec
 
 
 def box(obj: Object) -> ObjectBox:
-    """One object for the wire, without what nobody may read back."""
+    """Wrap one redacted object for sending."""
     return ObjectBox(**{kind_of(obj): blanked(obj)})  # pyright: ignore[reportArgumentType] - keyed by kind
 
 
 def blanked(obj: Object) -> Object:
-    """Without payloads of secrets, private keys, registry credentials and the people's passwords."""
+    """Return the object without secret payloads, private keys, registry credentials and users."""
     match obj:
         case Secret():
             return replace(obj, spec=replace(obj.spec, data=b""))

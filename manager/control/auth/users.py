@@ -1,7 +1,7 @@
-"""The people whom the cluster knows: made, changed and removed by administrators; signed in on the managers' page.
+"""Manages users: administrators create, change and remove them, and they sign in to the web UI.
 
-They lie in the cluster's record (`pyswarm.objects.User`). What they may do is `manager.control.auth.rbac`'s.
-"""
+Users are stored in the cluster record (`pyswarm.objects.User`). Their permissions are enforced by
+`manager.control.auth.rbac`."""
 
 from __future__ import annotations
 
@@ -38,17 +38,17 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 MOST = 1_000
-"""Users: the cluster's record holds them all."""
+"""The most users, since the cluster record holds them all."""
 MOST_GRANTS = 100
 MOST_SESSIONS = 10
-"""Of one user; the oldest ends for a new one."""
+"""The most sessions per user. A new one replaces the oldest."""
 SESSION = 12 * 3600.0
 """The longest duration of a session, in seconds."""
 IDLE = 1800.0
 """Seconds without activity after which a session ends."""
 WAITING = 20
-"""Passwords that may wait to be looked at: one at a time is, since each takes 32 MiB."""
-WRONG = "the name or the password is not right"
+"""The most password checks that may be queued. They run one at a time, because each takes 32 MiB."""
+WRONG = "incorrect user name or password"
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@+-]{0,62}")
 _STACK = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
@@ -105,13 +105,14 @@ class UserService:
         return Empty()
 
     async def set_password(self, request: SetPasswordRequest, peer: Peer) -> Empty:
-        """Their own for everybody who knows it, anybody's for administrators. All sessions end."""
+        """Set a password and end all of that user's sessions. Users can change their own with the current one;
+        administrators can change any."""
         access = await self._controller.read_latest(lambda view: access_of(view, peer, self._clock.now()))
         name = request.name or access.name
         if not access.everything:
             if name != access.name:
                 raise PermissionDenied(f"{access.name} may not set the password of {name}")
-            await self._recognise(name, request.current, f"user {access.user_id}")
+            await self._authenticate(name, request.current, f"user {access.user_id}")
         passwords.check(request.password)
         digest = await self._digest(request.password)
 
@@ -127,7 +128,7 @@ class UserService:
 
     async def sign_in(self, request: SignInRequest, peer: Peer) -> SignInResponse:
         del peer
-        known = await self._recognise(request.name, request.password, request.source)
+        known = await self._authenticate(request.name, request.password, request.source)
         token, now = secrets.token_urlsafe(32), self._clock.now()
 
         def write(tx: Transaction) -> None:
@@ -140,7 +141,7 @@ class UserService:
             _write(tx, _with(users, replace(user, sessions=(*lasting, session))))
 
         await self._controller.submit(write)
-        log.info("%s has signed in from %s", known.name, request.source or "this machine")
+        log.info("%s signed in from %s", known.name, request.source or "this machine")
         return SignInResponse(session=token, ends=now + IDLE)
 
     async def renew_session(self, request: Empty, peer: Peer) -> Empty:
@@ -177,9 +178,9 @@ class UserService:
             await self._controller.submit(write)
         return Empty()
 
-    async def _recognise(self, name: str, password: str, source: str) -> User:
-        """The user who has this name and password. Raises PermissionDenied, for an unknown name with the same words and
-        after the same time."""
+    async def _authenticate(self, name: str, password: str, source: str) -> User:
+        """Return the user with this name and password. Raises PermissionDenied; an unknown name gives the same message
+        after the same delay."""
         self._attempts.check(name, source, self._clock.now())
         users = await self._controller.read_latest(users_of)
         user = next((each for each in users if each.name == name), None)
@@ -187,7 +188,7 @@ class UserService:
         fits = await self._slowly(lambda: passwords.fits(password, stored))
         if user is None or not fits:
             self._attempts.failed(name, source, self._clock.now())
-            log.warning("a wrong password for %r from %s", name[:100], source or "this machine")
+            log.warning("failed sign-in for %r from %s", name[:100], source or "this machine")
             raise PermissionDenied(WRONG)
         self._attempts.succeeded(name, source)
         return user
@@ -197,7 +198,7 @@ class UserService:
 
     async def _slowly(self, work: Callable[[], T]) -> T:
         if self._waiting >= WAITING:
-            raise Unavailable("too many people sign in at once: try again in a moment")
+            raise Unavailable("too many concurrent sign-ins: try again in a moment")
         self._waiting += 1
         try:
             async with self._looking:
@@ -207,10 +208,11 @@ class UserService:
 
     @staticmethod
     def _put(tx: Transaction, peer: Peer, users: Sequence[User], *, own: bool = False) -> None:
-        """`own` is for what everybody may change of themselves."""
+        """Write the list of users. This requires an administrator, unless `own` marks a user's change to their own
+        account."""
         access = access_of(tx.view, peer, tx.now)
         if not (own or access.everything):
-            raise PermissionDenied(f"{access.name} may not change users: that needs the role admin")
+            raise PermissionDenied(f"{access.name} may not change users: this requires the admin role")
         tx.by = access.name
         _write(tx, users)
 
@@ -220,7 +222,7 @@ def users_of(view: View) -> Sequence[User]:
 
 
 def named(users: Collection[User], name: str) -> User:
-    """Raises NotFound."""
+    """Return the user with this name. Raises NotFound."""
     for user in users:
         if user.name == name:
             return user
@@ -228,14 +230,14 @@ def named(users: Collection[User], name: str) -> User:
 
 
 def shown(user: User) -> User:
-    """Without what nobody may read back."""
+    """Return the user without their password digest and sessions."""
     return replace(user, password=b"", sessions=())
 
 
 def _write(tx: Transaction, users: Sequence[User]) -> None:
     cluster: Cluster | None = tx.view.cluster
     if cluster is None:
-        raise NotFound("this cluster has no record of itself yet")
+        raise NotFound("the cluster record has not been created yet")
     tx.put(replace(cluster, users=tuple(sorted(users, key=lambda user: user.name))))
 
 
@@ -247,29 +249,27 @@ def _new(tx: Transaction, request: SaveUserRequest, users: Sequence[User]) -> Us
     if not request.create:
         named(users, request.name)
     if any(user.name.lower() == request.name.lower() for user in users):
-        raise Conflict(
-            f"a user whose name differs from {request.name} in upper and lower case alone exists already"
-        )
+        raise Conflict(f"a user whose name differs from {request.name} only in letter case already exists")
     if len(users) >= MOST:
-        raise Invalid(f"a cluster knows {MOST} users at most")
+        raise Invalid(f"a cluster can have at most {MOST} users")
     if not request.grants:
-        raise Invalid(f"user {request.name}: say what they may do")
+        raise Invalid(f"user {request.name}: specify at least one role")
     return User(id=tx.view.new_id(), name=request.name, grants=request.grants, created_at=tx.now)
 
 
 def _check(request: SaveUserRequest) -> None:
-    """Raises Invalid."""
+    """Raise Invalid if the request is invalid."""
     if not _NAME.fullmatch(request.name):
         raise Invalid(
-            f"invalid user name {request.name[:100]!r}: use up to 63 letters, digits and _ . @ + -, the first a letter "
-            "or a digit"
+            f"invalid user name {request.name[:100]!r}: use up to 63 letters, digits and _ . @ + -, "
+            "starting with a letter or a digit"
         )
     if request.name == "root":
-        raise Invalid("root is who works on a manager itself: take another name")
+        raise Invalid("the name root is reserved for local access on a manager: choose another name")
     if request.password:
         passwords.check(request.password)
     if len(request.grants) > MOST_GRANTS:
-        raise Invalid(f"user {request.name}: {MOST_GRANTS} roles at most")
+        raise Invalid(f"user {request.name}: at most {MOST_GRANTS} roles are allowed")
     for grant in request.grants:
         _check_grant(grant)
 
@@ -281,6 +281,6 @@ def _check_grant(grant: Grant) -> None:
         raise Invalid(f"invalid stack name {grant.stack!r}")
     if grant.stack and grant.role == "admin":
         raise Invalid(
-            f"nobody can be admin of stack {grant.stack} alone: who may give containers rights on their node has the "
-            f"cluster; operator={grant.stack} is the role for a stack"
+            f"the admin role cannot be limited to stack {grant.stack}, because privileged containers give "
+            f"control of the whole cluster; use operator={grant.stack} for a stack"
         )
