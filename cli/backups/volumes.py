@@ -14,6 +14,8 @@ from pyswarm.errors import Conflict, PyswarmError
 from pyswarm.objects import Node, NodeState, Volume
 from pyswarm.remote import node_client
 from pyswarm.remote.volumes import arrived
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import backup_failure
 from pyswarm.validation.volume_groups import group_of, users_by_volume
 
 if TYPE_CHECKING:
@@ -28,8 +30,11 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
     while found.backups.tried < asked:
         await client.news(("type", "volume"))
         found = await client.get(Volume, found.id)
-    if found.backups.trouble:
-        raise Conflict(f"volume {found.spec.name} was not backed up: {found.backups.trouble}")
+    failure = backup_failure(found.backups)
+    if failure is not None and failure.code == Code.PRUNE_FAILED:
+        warn(f"volume {found.spec.name}: {failure.text}")
+    elif failure is not None:
+        raise Conflict(f"volume {found.spec.name} was not backed up: {failure.text}")
     return found
 
 

@@ -13,9 +13,12 @@ from manager.volumes.copy import ask_node, converse, copy_between, first_data, i
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.clock import Clock, IdSource
+from pyswarm.concurrency import within
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import VolumeCopy
 
+CLEANUP = 5.0
+"""Seconds to wait for the target to remove the partial data of a failed copy."""
 LONG_PASS = 10.0
 """Seconds. After a longer live pass another one follows, so that fewer changes are left for the freeze."""
 
@@ -48,14 +51,17 @@ class GroupCopy:
             at, number = clock.now(), ids.new_id()
             freeze = await self._snapshot(number, known)
             kept = await self._settle(at)
-        except PyswarmError:
-            with suppress(PyswarmError):  # an unreachable target cleans up at its next transfer
-                for copy in self._copies.values():
-                    await copy.discard_incoming()
+        except BaseException:  # also when cancelled: the volume may be about to be removed
+            await within(CLEANUP, self._discard_incoming())
             raise
         return Replicated(
             copy=VolumeCopy(node_id=self._target, at=at, known=number, freeze=freeze), kept=kept
         )
+
+    async def _discard_incoming(self) -> None:
+        with suppress(PyswarmError):  # an unreachable target cleans up at its next transfer
+            for copy in self._copies.values():
+                await copy.discard_incoming()
 
     async def _live_passes(self, clock: Clock, ids: IdSource) -> Mapping[str, str]:
         replicas = {name: copy_on(volume, self._target) for name, volume in self._volumes.items()}

@@ -19,13 +19,13 @@ from manager.orchestrator.volume_replication import copy_on
 from manager.planner import Transaction
 from manager.state import Changed, View
 from manager.volumes.backups import list_request
-from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, kept_volume
+from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, is_current, kept_volume
 from manager.volumes.work import VolumeWork
 from pyswarm.api.node_commands import ListBackups
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
-from pyswarm.status.backups import choose_group
+from pyswarm.status.backups import LATEST, choose_group
 
 log = logging.getLogger(__name__)
 
@@ -162,7 +162,9 @@ class VolumeMover(VolumeWork):
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
-            return {v.id: list_request(view, v, self._unseal) for v in group} if len(group) > 1 else {}
+            if len(group) == 1 or (move.snapshot == LATEST and not is_current(view, move.to)):
+                return {}  # an agent before 0.3.0 cannot list backups, and takes each volume's latest
+            return {v.id: list_request(view, v, self._unseal) for v in group}
 
         asked = await self._controller.read(requests)
         if move.group not in asked:

@@ -226,3 +226,44 @@ async def test_a_copy_that_has_no_place_is_told_of_until_it_has_one() -> None:
         assert "1 of its copies is missing" in await said.get()
         await controller.submit(lambda tx: tx.put(replace(home, id="n2")))
         assert await said.get() == ""
+
+
+async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    ids, clock, locks = RandomIds(), SystemClock(), Locks(asyncio.Lock)
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    parts = [
+        part(controller, LogBroker(ids), clock, ids, locks, bytes)
+        for part in (BackupScheduler, VolumeReplicator)
+    ]
+    backups, replicas = asyncio.Semaphore(0), asyncio.Semaphore(0)
+
+    async def hang(*_: object) -> None:
+        backups.release()
+        await asyncio.Event().wait()
+
+    async def replicate(*_: object) -> None:
+        replicas.release()
+        raise Invalid("this is far enough")
+
+    monkeypatch.setattr("manager.volumes.backups.ask_node", hang)
+    monkeypatch.setattr("manager.volumes.backups.TURN", 0.01)
+    monkeypatch.setattr("manager.volumes.group_copy.GroupCopy.run", replicate)
+    home = Node(id="n1", status=NodeStatus(state=NodeState.READY))
+    specs = [
+        VolumeSpec(name=v, copies=2, backup=BackupSpec(to=f"/{v}", secret="key", every=3600.0)) for v in "abc"
+    ]
+    objects = [
+        home,
+        Secret(id="s", spec=SecretSpec(name="key")),
+        *(Volume(id=s.name, spec=s, node_id="n1") for s in specs),
+    ]
+    async with asyncio.timeout(20), run_concurrently(controller.run(), *(part.run() for part in parts)):
+        await controller.loaded.wait()
+        await controller.submit(lambda tx: [tx.put(each) for each in objects])
+        for _ in specs:
+            await backups.acquire()
+        await controller.submit(lambda tx: tx.put(replace(home, id="n2")))
+        for _ in specs:
+            assert await replicas.acquire()
