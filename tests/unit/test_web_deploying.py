@@ -130,7 +130,7 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
             ({"files": {"../x": ""}}, "not a valid file name"),
             ({"files": {"/etc/x": ""}}, "not a valid file name"),
             ({"files": {"x": 5}}, "text or base64"),
-            ({"files": {"x": "a" * 1_000, "y": "b"}}, "MiB together"),
+            ({"files": {"x": "a" * 1_000, "y": "b"}}, "MiB in total"),
             ({"files": {str(n): "" for n in range(201)}}, "more than 200 files"),
             ({"files": {"x": ""}, "main": "y"}, "not among"),
         ):
