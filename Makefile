@@ -7,7 +7,7 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-freeze bench-lab bench-load bench-page compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-freeze bench-lab bench-load bench-page record-builds compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
@@ -119,6 +119,9 @@ bench-page: .venv/installed-dev ## The web page's server before 100 nodes and 5,
 
 bench-docker: deps-dev .venv/installed-dev ## Docker's command line here and with a real dockerd, as ratios (needs iptables; as root)
 	$(BIN)/python benchmarks/docker_clients.py $(ARGS)
+
+record-builds: deps-dev .venv/installed-dev ## Record the images that BuildKit builds from tests/builds/corpus.yml (needs iptables; as root)
+	$(BIN)/python -m tests.builds
 
 compare-clients: deps-dev .venv/installed-dev ## Days of Docker's clients here and with a real dockerd: what is answered otherwise (needs iptables; as root)
 	$(BIN)/python -m tests.clients $(ARGS)

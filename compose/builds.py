@@ -144,5 +144,5 @@ class Builds:
             ulimits=tuple(
                 convert_fields.build_ulimit(key, value) for key, value in sorted(build.ulimits.items())
             ),
-            platforms=tuple(build.platforms) or ((service.platform,) if service.platform else ()),
+            platforms=(service.platform,) if service.platform else tuple(build.platforms),
         )

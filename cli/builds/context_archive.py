@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import io
-import os
-import re
 import tarfile
 import tempfile
 from collections.abc import AsyncIterator, Iterator, Sequence
@@ -12,67 +10,16 @@ from pathlib import Path
 from typing import IO
 
 from pyswarm.errors import Invalid
-from pyswarm.images.dockerfiles import ignored
+from pyswarm.images.dockerignore import ignore_file_of, included
 from pyswarm.remote.node_client import CHUNK
 
 
-def ignored_by(lines: Sequence[str]) -> list[tuple[re.Pattern[str], bool]]:
-    """Parse a `.dockerignore` into (pattern, whether it is an exception) pairs. Later patterns win."""
-    return [(re.compile(_regex(pattern)), exception) for pattern, exception in ignored("\n".join(lines))]
-
-
-def _regex(pattern: str) -> str:
-    """Translate a pattern into a regular expression that matches a path or anything below it. The syntax is Go's
-    filepath.Match, plus `**` for any number of directories."""
-    out, at = "", 0
-    while at < len(pattern):
-        char = pattern[at]
-        if pattern.startswith("**/", at):
-            out, at = out + "(?:.*/)?", at + 3
-            continue
-        if pattern.startswith("**", at):
-            out, at = out + ".*", at + 2
-            continue
-        if char == "[" and "]" in pattern[at + 1 :]:
-            end = pattern.index("]", at + 1)
-            out, at = out + pattern[at : end + 1].replace("[!", "[^"), end + 1
-            continue
-        out += "[^/]*" if char == "*" else "[^/]" if char == "?" else re.escape(char)
-        at += 1
-    return f"{out}(?:/.*)?\\Z"
-
-
-def excluded(path: str, patterns: Sequence[tuple[re.Pattern[str], bool]]) -> bool:
-    """Return whether a path, relative to the context, is excluded."""
-    out = False
-    for pattern, exception in patterns:
-        if pattern.match(path):
-            out = not exception
-    return out
-
-
 def members(context: Path, dockerfile: str) -> Iterator[Path]:
-    """Yield the context's files and directories, sorted. The Dockerfile and `.dockerignore` are always included."""
-    ignore = context / f"{dockerfile or 'Dockerfile'}.dockerignore"
-    if not ignore.is_file():
-        ignore = context / ".dockerignore"
-    patterns = ignored_by(ignore.read_text(errors="surrogateescape").splitlines()) if ignore.is_file() else []
-    kept = {dockerfile or "Dockerfile", ".dockerignore"}
-    exceptions = any(exception for _, exception in patterns)
-    for directory, folders, files in os.walk(context):
-        place = Path(directory)
-        folders.sort()
-        for name in [*folders]:
-            relative = (place / name).relative_to(context).as_posix()
-            if excluded(relative, patterns):
-                if not exceptions:
-                    folders.remove(name)
-                continue
-            yield place / name
-        for name in sorted(files):
-            relative = (place / name).relative_to(context).as_posix()
-            if relative in kept or not excluded(relative, patterns):
-                yield place / name
+    """Yield the context's files and directories, sorted. The Dockerfile and the ignore files are always included."""
+    name = dockerfile or "Dockerfile"
+    return included(
+        context, ignore_file_of(context, dockerfile), (name, f"{name}.dockerignore", ".dockerignore")
+    )
 
 
 def pack(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -26,6 +27,7 @@ from cli.builds.submit import build_on
 from cli.commands.completion import complete, complete_images
 from cli.lazy import Entry, LazyGroup, needless_option, refused_option
 from cli.output import inspection
+from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.parsing.service_flags import BYTES
@@ -98,14 +100,19 @@ async def targets(client: Client, node: str, all_nodes: bool) -> list[tuple[str,
 
 
 async def _on_each(
-    client: Client, where: Sequence[tuple[str, str]], asked: NodeRequest[Answer]
+    client: Client,
+    where: Sequence[tuple[str, str]],
+    asked: NodeRequest[Answer],
+    say: node_client.Say | None = None,
 ) -> list[Answer]:
     """Send a request to each node in turn and return the responses. Errors are raised together at the end."""
     answers: list[Answer] = []
     failures = inspection.Failures()
     for each, name in where:
         with failures.kept(f"node {name}" if name else ""):
-            answers.append(await node_client.ask(client, asked, node=each, say=_progress_printer(name)))
+            answers.append(
+                await node_client.ask(client, asked, node=each, say=say or _progress_printer(name))
+            )
     failures.finish()
     return answers
 
@@ -245,7 +252,12 @@ async def pull(client: Client, name: str, platform: str, quiet: bool, node: str,
     asked = PullImage(reference=reference, auth=credentials.registry_auth(reference), platform=platform)
     where = await targets(client, node, all_nodes)
     for target in where:
-        answer = (await _on_each(client, [target], asked))[0]
+        if is_interactive() and not quiet:
+            title = f"Pulling {reference}" + (f" on {target[1]}" if target[1] else "")
+            async with activity(title, current_app().clock) as show:
+                answer = (await _on_each(client, [target], replace(asked, bars=True), show))[0]
+        else:
+            answer = (await _on_each(client, [target], asked))[0]
         if not quiet:
             click.echo(f"Digest: {answer['digest']}")
             what = "Downloaded newer image" if answer.get("newer", True) else "Image is up to date"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -272,12 +272,17 @@ async def build_all(client: Client, builds: Sequence[Build]) -> None:
 
 
 async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:
-    """Build one image and return its id. The build output is shown at a verbose log level, and when the build fails."""
+    """Build one image and return its id. Its whole output is shown at a verbose log level, its end when it fails."""
     from cli.builds.submit import build_on
     from cli.commands.image import nodes_say
+    from cli.output.activity import activity, is_interactive
 
-    if not quiet:
+    if not quiet and (_verbose() or not is_interactive()):
         click.echo(f"Building {build.image}", err=True)
+    platforms = build.platforms
+    if len(platforms) > 1:
+        warn(f"warning: services.{build.service}.build.platforms: building only for the node's own platform")
+        platforms = ()
     asked = BuildImage(
         context=build.context,
         dockerfile=build.dockerfile,
@@ -296,15 +301,28 @@ async def build_one(client: Client, build: Build, *, quiet: bool = False, node: 
         secrets=tuple(build_secret(key, data) for key, data in build.secrets.items()),
         ssh=build.ssh,
         ulimits=build.ulimits,
-        platforms=build.platforms,
+        platforms=platforms,
     )
-    lines: list[str] = []
-    say = nodes_say(False, build.image) if _verbose() and not quiet else lines.append
+    lines: deque[str] = deque(maxlen=20)
+    clock = current_app().clock
+    started = clock.monotonic()
     try:
-        answer = await build_on(client, asked, node, say)
-        return str(answer["id"])
+        if quiet or _verbose():
+            return (
+                await build_on(client, asked, node, lines.append if quiet else nodes_say(False, build.image))
+            )["id"]
+        async with activity(f"Building {build.image}", clock) as show:
+
+            def say(line: str) -> None:
+                lines.append(line)
+                show(line)
+
+            answer = await build_on(client, asked, node, say)
+        if is_interactive():
+            click.echo(f"Built {build.image} in {clock.monotonic() - started:.1f} s", err=True)
+        return answer["id"]
     except PyswarmError as error:
-        output = "".join(f"\n  {line}" for line in lines[-20:])
+        output = "".join(f"\n  {line}" for line in lines)
         raise type(error)(f"services.{build.service}.build: {error}{output}") from None
 
 

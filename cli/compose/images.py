@@ -14,6 +14,7 @@ from cli.compose.files import settings
 from cli.compose.local import checked, closure, only
 from cli.compose.session import ComposeCommand, Scope, in_project, note, refuse, say, specs_of
 from cli.compose.state import containers
+from cli.output.activity import activity, is_interactive
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from pyswarm.api.node_commands import InspectImage, PullImage, PushImage
@@ -53,7 +54,7 @@ async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = F
         say("Image", each.image, "Building")
         if settings().dry_run:
             continue
-        await build_one(scope.client, each, quiet=quiet, node=await scope.node())
+        await build_one(scope.client, each, quiet=quiet or not _for_humans(), node=await scope.node())
         say("Image", each.image, "Built")
 
 
@@ -62,9 +63,18 @@ async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
     if settings().dry_run:
         return
     asked = PullImage(reference=reference, auth=credentials.registry_auth(reference))
-    await node_client.ask(scope.client, asked, node=await scope.node())
+    if quiet or not _for_humans() or not is_interactive():
+        await node_client.ask(scope.client, asked, node=await scope.node())
+    else:
+        async with activity(f"Pulling {reference}", scope.app.clock) as show:
+            await node_client.ask(scope.client, replace(asked, bars=True), node=await scope.node(), say=show)
     if not quiet:
         say("Image", reference, "Pulled")
+
+
+def _for_humans() -> bool:
+    """Return whether --progress allows text besides Docker Compose's own progress lines."""
+    return settings().progress not in ("json", "quiet")
 
 
 async def prepare(

@@ -22,7 +22,6 @@ from typing import IO, TYPE_CHECKING, Literal
 
 import click
 
-from cli.builds.context_archive import excluded, ignored_by
 from cli.commands.execute import output
 from cli.compose import local as local
 from cli.compose.copy import NotCopied, owned_by_root, unpack
@@ -32,6 +31,7 @@ from cli.compose.session import ComposeCommand, Scope, in_project, note, specs_o
 from cli.compose.state import containers, short_name, stage, wants
 from cli.compose.wait import until_started
 from pyswarm.errors import Invalid, PyswarmError
+from pyswarm.images.dockerignore import excluded, ignored_by
 
 if TYPE_CHECKING:
     from compose.convert import StackSpecs

@@ -26,12 +26,8 @@ from pyswarm.remote import node_client
 
 _STEP = re.compile(r"(?:\[\d+/\d+\] )?STEP (\d+/\d+): (.*)")
 _LAST = re.compile(r"(\[\d+/\d+\] )?COMMIT|Successfully tagged ")
-_FAILED = re.compile(r'building at STEP "RUN (.*)": (?:while running runtime: )?exit status (\d+)', re.DOTALL)
+_FAILED = re.compile(r'building at STEP "RUN (.*)": exit status (\d+)', re.DOTALL)
 _WORDS = (
-    (r'^no contents in ".*/(.*)"', r"the Dockerfile (\1) cannot be empty"),
-    (r'^The target (".*") was not found', r"target stage \1 could not be found"),
-    (r"^stat .*/context/(.*): no such file or directory", r"Cannot locate specified Dockerfile: \1"),
-    (r"^cannot find Containerfile or Dockerfile", "Cannot locate specified Dockerfile: Dockerfile"),
     (
         r'STEP "(COPY|ADD) .*checking on sources under .*/context": copier: stat: "/?(.*)": no such file',
         r"\1 failed: file not found in build context or excluded by .dockerignore: stat \2: file does not exist",

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-import tarfile
 import tempfile
-import urllib.request
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
@@ -17,15 +15,12 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
 from node_agent.images.builder import ImageMetadata
 from node_agent.images.listing import ImageSummary
+from node_agent.images.remote_context import download, unpack_context
 from node_agent.images.transfer import CHUNK
 from pyswarm.api import node_commands as ask
-from pyswarm.errors import Invalid, NotFound, Unavailable
-from pyswarm.host.unpacking import unpack
+from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.references import tagged
-
-DOWNLOAD_TIMEOUT = 60.0
-"""Seconds that a server may be silent while it gives an archive."""
 
 
 class ImageCommands:
@@ -165,7 +160,7 @@ class ImageCommands:
             await exchange.save(work / "context.tar")
             context = work / "context"
             context.mkdir()
-            await asyncio.to_thread(_unpack, work / "context.tar", context)
+            await asyncio.to_thread(unpack_context, work / "context.tar", context)
             if (context / PACKED).is_dir():
                 (context / PACKED).rename(work / PACKED)
             further = {
@@ -173,7 +168,7 @@ class ImageCommands:
                 for name, place in asked.additional_contexts.items()
             }
             asked = replace(asked, context=str(context), additional_contexts=further)
-            return {"id": await self._images.build(asked, exchange.say)}
+            return {"id": await self._images.build(asked, exchange.say, own_context=True)}
 
     # ------------------------------------------------------------------------------ archives
 
@@ -240,18 +235,4 @@ def _download(url: str, target: Path) -> None:
         raise Invalid(
             f"cannot import from {url!r}: give a file, a URL (http:// or https://), or - for standard input"
         )
-    try:
-        with urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT) as answer, target.open("wb") as file:
-            shutil.copyfileobj(answer, file)
-    except OSError as error:
-        raise Unavailable(f"cannot import from {url}: {error}") from error
-
-
-def _unpack(archive: Path, target: Path) -> None:
-    """Unpack a build context; members that would leave the directory are refused. Links may
-    point anywhere, as in any context: the builder follows them inside of it."""
-    try:
-        with tarfile.open(archive) as tar:
-            unpack(tar, target, modes=True)
-    except (tarfile.TarError, OSError) as error:
-        raise Invalid(f"the build context is not a usable tar archive: {error}") from error
+    download(url, target)

@@ -1,4 +1,4 @@
-"""What a Dockerfile's lines depend on outside of it: settings of images, and digests of what steps mount."""
+"""Fetch the inputs that a Dockerfile's translation depends on: base images, and digests of mounted files."""
 
 from __future__ import annotations
 
@@ -10,62 +10,112 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
-from node_agent.images.dockerfile import Answer, Contents, Knows, Question, Settings, Written, written
+from node_agent.images.dockerfile import (
+    BaseImage,
+    Contents,
+    Image,
+    Inputs,
+    Option,
+    Step,
+    Translation,
+    translate,
+)
 from node_agent.images.library import Library
-from node_agent.interfaces import ImageConfig
+from node_agent.images.naming import made_here
+from node_agent.images.platforms import node_platform
+from node_agent.images.store import StoredImage
+from node_agent.images.stripping import stripped, triggers
 from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid
+from pyswarm.images.references import image_id, parse
 
-Build = Callable[[BuildImage, Written], Awaitable[str]]
-"""Has buildah make an image; its id."""
+Build = Callable[[BuildImage, Translation], Awaitable[str]]
+"""Runs buildah and returns the id of the image."""
 
 
 class BuildInputs:
-    """Of one build."""
+    """The inputs of one build."""
 
     def __init__(self, library: Library, request: BuildImage, build: Build) -> None:
         self._library = library
         self._request = request
         self._build = build
 
-    async def dockerfile(self, text: str) -> Written:
-        """The Dockerfile for buildah, with all of its questions answered."""
-        answers: dict[Question, Answer] = {}
-        while (made := written(text, self._request.args, self._request.target, answers)).questions:
-            answers[made.questions[0]] = await self._answer(made.questions[0], made)
-        return made
+    async def translate(self, text: str) -> Translation:
+        """Return the complete translation of the Dockerfile."""
+        inputs = Inputs()
+        while True:
+            translation = translate(text, self._request, node_platform(), inputs)
+            match missing := translation.missing:
+                case None:
+                    return translation
+                case Image():
+                    inputs.images[missing] = await self._base(missing)
+                case Contents():
+                    inputs.digests[missing] = await self._digest(missing, translation)
+                case Option(name):
+                    inputs.options[missing] = name in await self._library.buildah.run("config", "--help")
 
-    async def _answer(self, question: Question, made: Written) -> Answer:
-        match question:
-            case Knows(option):
-                return (option,) if option in await self._library.buildah.run("config", "--help") else ()
-            case Settings(name):
-                image = await self._image(name)
-                return (image.working_dir, *image.env)
-            case Contents(name, stage=True):
-                return () if self._request.no_cache else (await self._part(made, name),)
-            case Contents(name, path):
-                place = self._request.additional_contexts.get(name, "") if name else self._request.context
-                if place.startswith("/"):
-                    return (await asyncio.to_thread(digest, Path(place), path),)
-                if place and not place.startswith("docker-image://"):
-                    return (os.urandom(16).hex(),)  # nobody knows what a URL gives
-                return ((await self._image(name)).id,)
+    async def _digest(self, contents: Contents, translation: Translation) -> str:
+        if contents.stage:
+            if self._request.no_cache:
+                return ""
+            # The whole build will find this stage in the cache.
+            return await self._build(
+                replace(self._request, target=contents.origin, tags=(), labels={}, pull=False), translation
+            )
+        place = (
+            self._request.additional_contexts[contents.origin] if contents.origin else self._request.context
+        )
+        if place.startswith("/"):
+            return await asyncio.to_thread(digest, Path(place), contents.path)
+        return os.urandom(16).hex()  # a URL may give other files at any time
 
-    async def _part(self, made: Written, target: str = "") -> str:
-        """Build what the whole build will then find in the cache."""
-        asked = self._request
-        return await self._build(
-            replace(asked, target=target, tags=(), labels={}, platforms=asked.platforms[:1]), made
+    async def _base(self, wanted: Image) -> BaseImage:
+        image = await self._image(wanted)
+        config = self._library.store.config(image)
+        with_run = wanted.use == "run"
+        return BaseImage(
+            id=await stripped(self._library, image.id, volumes=with_run)
+            if wanted.use != "files"
+            else image.id,
+            working_dir=config.working_dir,
+            user=config.user,
+            env=config.env,
+            shell=config.shell,
+            volumes=config.volumes if with_run else (),
+            triggers=triggers(self._library, image.id),
         )
 
-    async def _image(self, name: str) -> ImageConfig:
-        """As the build itself finds it, with its logins, platform and further contexts."""
-        id = await self._part(Written(f"FROM {name}\n", {}, {}))
-        return self._library.store.config(self._library.get(id))
+    async def _image(self, wanted: Image) -> StoredImage:
+        """Find or pull an image with the build's logins, pull policy and additional contexts."""
+        request, store = self._request, self._library.store
+        name = request.additional_contexts.get(wanted.name, wanted.name).removeprefix("docker-image://")
+        if name.startswith("/") or "://" in name:
+            raise Invalid(
+                f"FROM {wanted.name}: a build context can be a base only if it is a docker-image://"
+            )
+        image, architecture = store.find(name), (wanted.platform or node_platform()).split("/")[1]
+        if image is not None and (image_id(name) or made_here(image, parse(name))):
+            return image
+        if image is not None and not request.pull and store.config(image).architecture == architecture:
+            return image
+        # The full name keeps the machine's aliases from sending `fedora` to another registry than Docker Hub.
+        text = f"FROM {parse(name).pull_name}"
+        pull = replace(
+            request,
+            args={},
+            labels={},
+            tags=(),
+            target="",
+            platforms=(wanted.platform,) if wanted.platform else (),
+        )
+        return self._library.get(await self._build(pull, Translation(stages=[[Step(text)]])))
 
 
 def digest(context: Path, path: str) -> str:
-    """Of names, modes, links and data at and below a path; of the whole context where the path is not found in it."""
+    """Return a digest of the names, modes, links and data at and below a path of the context. If the context does not
+    have that path, the digest covers the whole context."""
     root = context.resolve()
     top = Path(os.path.realpath(root / path.lstrip("/")))
     whole = hashlib.sha256()

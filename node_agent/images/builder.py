@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import re
+import os
 import subprocess
 import tarfile
 import tempfile
-from collections.abc import Awaitable, Callable, Collection, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import dataclass
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Generator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -18,18 +18,22 @@ from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags, default_ulimits
 from node_agent.images.build_inputs import BuildInputs
 from node_agent.images.library import Library
+from node_agent.images.platforms import normal_platform
 from node_agent.images.program import Progress
+from node_agent.images.remote_context import fetch_context, is_remote
+from node_agent.images.stripping import stripped, triggers
 from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import bases, ignored
+from pyswarm.images.dockerignore import ignore_file_of, included
+from pyswarm.images.instructions import instructions
 from pyswarm.images.references import insecure, parse
 
 _DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 OF_CONTAINER = "made of container "
 """In the history of an image, before the id of the container that it was made of, and that of its image."""
 _CHANGES = (
-    "",
     "CMD",
     "ENTRYPOINT",
     "ENV",
@@ -41,8 +45,6 @@ _CHANGES = (
     "VOLUME",
     "WORKDIR",
 )
-_ENDED = re.compile(r"subprocess exited with status \d+")
-"""What buildah says of a failed step on the step's own standard error; the error that is raised says it, too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,78 +83,77 @@ class Builder:
         self._private = library.auth_dir
         self._insecure = library.insecure
 
-    async def build(self, request: BuildImage, progress: Progress) -> str:
-        """Build an image from a Dockerfile; returns its id. Every line that buildah prints goes to `progress`. Raises
-        Invalid with the step that failed."""
+    async def build(self, request: BuildImage, progress: Progress, *, own_context: bool = False) -> str:
+        """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
+
+        With `own_context` the context is a copy made for this build, which may be changed. Raises Invalid with the step
+        that failed."""
         if len(request.platforms) > 1:
             raise Invalid(
                 f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
                 "build one image per platform, each with its own tag"
             )
-        text, made = _dockerfile(request), dockerfile.Written("", {}, {})
-        if text is not None:
-            dockerfile.check(text)
-            made = await BuildInputs(self._library, request, partial(self._built, progress)).dockerfile(text)
-        for warning in made.warnings:
-            progress(f"Warning: {warning}")
-        return await self._built(progress, request, made)
+        request = replace(request, platforms=tuple(map(normal_platform, request.platforms)))
+        own_context = own_context or is_remote(request.context)
+        async with self._local_context(request) as request:
+            text = _dockerfile(request)
+            if own_context:
+                await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
+            build = partial(self._build, progress, not own_context)
+            translation = await BuildInputs(self._library, request, build).translate(text)
+            for warning in translation.warnings:
+                progress(f"Warning: {warning}")
+            # The translation includes the labels and the target, and its base images have been pulled.
+            return await self._build(
+                progress, replace(request, labels={}, target="", pull=False), translation
+            )
 
-    async def _built(self, progress: Progress, request: BuildImage, made: dockerfile.Written) -> str:
-        """Without a text, buildah looks for the Dockerfile itself."""
+    @asynccontextmanager
+    async def _local_context(self, request: BuildImage) -> AsyncGenerator[BuildImage]:
+        """Yield the request with a directory as its context. The files behind a URL are fetched first."""
+        if not is_remote(request.context):
+            yield request
+            return
+        with self._buildah.scratch("context") as work:
+            yield replace(request, context=str(await fetch_context(request.context, work)))
+
+    async def _build(
+        self, progress: Progress, ignore: bool, request: BuildImage, translation: dockerfile.Translation
+    ) -> str:
+        """Run buildah once. With `ignore`, it applies the context's `.dockerignore`."""
         with (
             self._buildah.scratch("build") as work,
             self._tmpfs_dir() as private,
             auths_file(private, request.auths) as logins,
             _short(self._buildah.tmp) if request.ssh else nullcontext(self._buildah.tmp) as tmp,
         ):
-            environment = self._buildah.trusting(self._insecure_names(request, made.text), work)
+            environment = self._buildah.trusting(self._insecure_names(request, translation.text), work)
             environment["TMPDIR"] = str(tmp)
             id_file = work / "iid"
             argv = [
-                "build",
                 "--format=docker",
                 f"--iidfile={id_file}",
-                *build_flags(request, default_ulimits()),
+                *([f"--authfile={logins}"] if request.auths else ()),
+                *build_flags(replace(request, args=translation.arguments), default_ulimits()),
                 *_secrets(request, private),
+                *_files(translation, work),
+                f"--ignorefile={_ignore_file(request if ignore else None, work)}",
+                request.context,
             ]
-            if request.auths:
-                argv.append(f"--authfile={logins}")
-            if made.text:
-                argv += _files(request, made, work)
-            elif request.dockerfile:
-                argv.append(f"--file={request.dockerfile}")
-            await self._run(argv, request, made, progress, environment)
+            output = _Output(translation, progress, mark_errors=request.mark_errors)
+            try:
+                await self._buildah.run(
+                    "build", *argv, progress=output.stdout, complain=output.stderr, environment=environment
+                )
+            except Invalid as error:
+                hint = (
+                    ": other flags need a newer buildah on the node"
+                    if " only supports the --" in str(error)
+                    else ""
+                )
+                raise Invalid(translation.restore_error(str(error)) + hint) from error
             await self._names.given(*(parse(tag).made_name for tag in request.tags))
             return id_file.read_text().strip().removeprefix("sha256:")
-
-    async def _run(
-        self,
-        argv: Sequence[str],
-        request: BuildImage,
-        made: dockerfile.Written,
-        progress: Progress,
-        environment: Mapping[str, str],
-    ) -> None:
-        """buildah speaks of steps as they are written for it."""
-
-        def tell(line: str) -> None:
-            progress(made.as_people_wrote(line))
-
-        def complain(line: str) -> None:
-            if _ENDED.fullmatch(line) is None:
-                tell(f"{RED}{line}" if request.mark_errors else line)
-
-        try:
-            await self._buildah.run(
-                *argv, request.context, progress=tell, complain=complain, environment=environment
-            )
-        except Invalid as error:
-            newer = (
-                ": other flags need a newer buildah on the node"
-                if " only supports the --" in str(error)
-                else ""
-            )
-            raise Invalid(made.as_people_wrote(str(error)) + newer) from error
 
     @contextmanager
     def _tmpfs_dir(self) -> Generator[Path]:
@@ -194,15 +195,18 @@ class Builder:
         self, base: str, fill: Callable[[str], Awaitable[None]], made: ImageMetadata, history: str = ""
     ) -> str:
         """An image of `base` and what `fill` writes into a container of it; `history` is noted of that step."""
+        base, onbuild = await self._without_triggers(base)
         configured = await self._configured(base, made.instructions) if made.instructions else ""
+        base, added = await self._without_triggers(configured or base)
         container = f"commit-{RandomIds().new_id()}"
-        await self._buildah.run("from", "--pull=never", "--name", container, configured or base)
+        await self._buildah.run("from", "--pull=never", "--name", container, base)
         try:
             await fill(container)
             said = (
                 ("--author", made.author),
                 ("--comment", made.comment),
                 ("--history-comment", history),
+                *(("--onbuild", trigger) for trigger in (*onbuild, *added)),
                 *zip(("--os", "--arch", "--variant"), made.platform.split("/"), strict=False),
             )
             if words := [word for pair in said if pair[1] for word in pair]:
@@ -213,18 +217,25 @@ class Builder:
         finally:
             await self._buildah.run("rm", container)
             if configured:
-                await self._buildah.run("rmi", configured)
+                with suppress(Invalid):  # another commit with the same changes is using it
+                    await self._buildah.run("rmi", *dict.fromkeys((base, configured)))
         if made.name:
             await self._names.give(image_id, parse(made.name).made_name)
         return image_id
 
-    async def _configured(self, base: str, instructions: Sequence[str]) -> str:
+    async def _without_triggers(self, base: str) -> tuple[str, Sequence[str]]:
+        """Return an image that `buildah from` can be given, and the ONBUILD triggers that were taken out of it."""
+        if base == "scratch":
+            return base, ()
+        return await stripped(self._library, base), triggers(self._library, base)
+
+    async def _configured(self, base: str, changes: Sequence[str]) -> str:
         """The same image, to be run as the instructions say. Raises Invalid for one that would change its files."""
-        for each in dockerfile.instructions("\n".join(instructions)):
-            if each.word not in _CHANGES and not each.head.upper().lstrip().startswith("ONBUILD"):
-                raise Invalid(f"{each.word} is not a valid change command")
+        for each in instructions("\n".join(changes)):
+            if each.keyword not in _CHANGES and not each.onbuild:
+                raise Invalid(f"{each.keyword} is not a valid change command")
         with self._buildah.scratch("commit") as empty:
-            text = "\n".join((f"FROM {base}", *instructions, ""))
+            text = "\n".join((f"FROM {base}", *changes, ""))
             return await self.build(BuildImage(context=str(empty), dockerfile_inline=text), lambda line: None)
 
 
@@ -237,38 +248,74 @@ def _short(directory: Path) -> Generator[Path]:
         yield link
 
 
-def _dockerfile(request: BuildImage) -> str | None:
-    """The Dockerfile's text; None where buildah fetches it with its context, or finds none."""
+class _Output:
+    """Passes on the output of a build as if buildah had been given the user's Dockerfile."""
+
+    def __init__(self, translation: dockerfile.Translation, progress: Progress, *, mark_errors: bool) -> None:
+        self._translation = translation
+        self._progress = progress
+        self._mark = RED if mark_errors else ""
+        self._hidden = False
+        """Whether the current step is one that the translation added."""
+
+    def stdout(self, line: str) -> None:
+        step = self._translation.restore_step(line)
+        self._hidden = self._hidden if step is None else not step
+        if not self._hidden:
+            self._progress(step or line)
+
+    def stderr(self, line: str) -> None:
+        self._progress(self._mark + line)
+
+
+def _dockerfile(request: BuildImage) -> str:
+    """Return the text of the Dockerfile. Raises Invalid if there is none, or if it is not text."""
     if request.dockerfile_inline:
         return request.dockerfile_inline
     for name in (request.dockerfile,) if request.dockerfile else _DOCKERFILES:
         file = Path(request.context) / name
         if file.is_file():
-            return file.read_text(errors="surrogateescape")
-    return None
+            text = file.read_text(errors="surrogateescape")
+            if "\0" in text:
+                raise Invalid(f"{name} contains NUL bytes, as a file in UTF-16 does: save it as UTF-8")
+            return text
+    raise Invalid(f"Cannot locate specified Dockerfile: {request.dockerfile or 'Dockerfile'}")
 
 
-def _files(request: BuildImage, made: dockerfile.Written, work: Path) -> Iterator[str]:
-    """Write the Dockerfile, what belongs to it, and what the context is to be without; the flags that name them."""
+def _files(translation: dockerfile.Translation, work: Path) -> Iterator[str]:
+    """Write the Dockerfile and its here-documents into `work`; yield the flags that name them."""
     text = work / "Dockerfile"
-    text.write_text(made.text, errors="surrogateescape")
+    text.write_text(translation.text, errors="surrogateescape")
     yield f"--file={text}"
-    if made.files:
-        documents = work / "heredocs"
-        for name, content in made.files.items():
-            path = documents / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(content, errors="surrogateescape")
-            path.chmod(0o755)
-        yield f"--build-context={dockerfile.CONTEXT}={documents}"
-    for name in (f"{request.dockerfile or 'Dockerfile'}.dockerignore", ".dockerignore"):
-        file = Path(request.context) / name
-        if file.is_file():
-            patterns = ignored(file.read_text(errors="surrogateescape"))
-            cleaned = work / "ignored"
-            cleaned.write_text(dockerfile.ignore_file(patterns), errors="surrogateescape")
-            yield f"--ignorefile={cleaned}"
-            return
+    documents = work / "heredocs"
+    (documents / dockerfile.EMPTY).mkdir(parents=True)
+    (documents / dockerfile.EMPTY).chmod(0o755)
+    for name, content in translation.files.items():
+        path = documents / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(content, errors="surrogateescape")
+        path.chmod(0o755)
+    yield f"--build-context={dockerfile.CONTEXT}={documents}"
+
+
+def _ignore_file(request: BuildImage | None, work: Path) -> Path:
+    """Write the ignore file for buildah into `work`; without a request it ignores nothing."""
+    original = ignore_file_of(Path(request.context), request.dockerfile) if request else None
+    patterns = ignored(original.read_text(errors="surrogateescape")) if original else ()
+    (work / "ignored").write_text(dockerfile.ignore_file(patterns), errors="surrogateescape")
+    return work / "ignored"
+
+
+def _remove_ignored(context: Path, dockerfile_name: str) -> None:
+    """Delete what `.dockerignore` excludes. buildah would miss exceptions with wildcards, and mount excluded files."""
+    ignore_file = ignore_file_of(context, dockerfile_name)
+    if ignore_file is None:
+        return
+    kept = set(included(context, ignore_file))
+    for directory, folders, files in os.walk(context, topdown=False):
+        for path in (Path(directory, name) for name in (*files, *folders)):
+            if path not in kept:
+                path.rmdir() if path.is_dir() and not path.is_symlink() else path.unlink()
 
 
 def _secrets(request: BuildImage, private: Path) -> Iterator[str]:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from node_agent.images.library import Library
+from node_agent.images.stripping import stripped
 from node_agent.interfaces import ImageConfig
 from node_agent.storage import mounts
 from pyswarm.concurrency import SingleFlight
@@ -15,6 +16,7 @@ from pyswarm.errors import Invalid, PyswarmError
 
 _HOLDER = "pyswarm-"
 """Prefix of the working containers that hold an image's mount and keep it from being removed."""
+_ID_LENGTH = 40
 
 
 class Holders:
@@ -41,7 +43,7 @@ class Holders:
         return await self._mounting.do(image.id, lambda: self._mount(image.id))
 
     async def _mount(self, image_id: str) -> Path:
-        name = _HOLDER + image_id[:40]
+        name = _HOLDER + image_id[:_ID_LENGTH]
         try:
             path = await self._hold_and_mount(name, image_id)
         except Invalid:
@@ -53,8 +55,9 @@ class Holders:
         return path
 
     async def _hold_and_mount(self, name: str, image_id: str) -> Path:
+        base = await stripped(self._library, image_id)
         try:
-            await self._library.buildah.run("from", "--pull=never", "--name", name, image_id)
+            await self._library.buildah.run("from", "--pull=never", "--name", name, base)
         except Invalid as error:
             if "already in use" not in str(error):
                 raise
@@ -75,8 +78,10 @@ class Holders:
         if self._library.store.stamp() is None:
             return {}
         found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []
+        # A container may be based on a variant of the image that its name stands for.
+        ids = {_HOLDER + image.id[:_ID_LENGTH]: image.id for image in self._library.store.images()}
         return {
-            str(entry["containername"]): str(entry["imageid"])
+            str(entry["containername"]): ids.get(entry["containername"], str(entry["imageid"]))
             for entry in found
             if str(entry["containername"]).startswith(_HOLDER)
         }

@@ -24,6 +24,8 @@ _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.-]+\Z")
 _MANIFEST = "manifest-"
 MANIFEST_LIMIT = 4 * 1024 * 1024
 """Bytes of a manifest or index, as registries limit them."""
+VARIANT = "localhost/pyswarm-variant:"
+"""The prefix of the hidden names that `node_agent.images.stripping` gives."""
 _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
 
 
@@ -52,7 +54,8 @@ def unix_time(text: str) -> float:
 
 
 def _record(entry: Mapping[str, Any]) -> StoredImage:
-    names = tuple(str(name) for name in entry.get("names") or ())
+    stored = [str(name) for name in entry.get("names") or ()]
+    names = tuple(name for name in stored if not name.startswith(VARIANT))
     history = tuple(str(name) for name in entry.get("names-history") or ())
     manifests = {
         key.removeprefix(_MANIFEST) for key in entry.get("big-data-names") or () if key.startswith(_MANIFEST)
@@ -65,7 +68,7 @@ def _record(entry: Mapping[str, Any]) -> StoredImage:
         names=names,
         created=unix_time(str(entry.get("created") or "")),
         layer=str(entry.get("layer") or ""),
-        cache=not names and any(_CACHE_NAME.search(name) for name in history),
+        cache=not names and (bool(stored) or any(_CACHE_NAME.search(name) for name in history)),
     )
 
 

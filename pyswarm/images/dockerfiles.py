@@ -1,26 +1,52 @@
-"""What a Dockerfile and its `.dockerignore` say, as far as others than the builder have to know. Pure."""
+"""Facts from a Dockerfile and its `.dockerignore` that clients need as well as the builder. Pure."""
 
 from __future__ import annotations
 
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from string import Template
+from itertools import takewhile
 
-_BASE = re.compile(r"^\s*(?:FROM(?:\s+--\S+)*\s+|COPY\s.*--from=)(\S+)", re.IGNORECASE | re.MULTILINE)
+from pyswarm.images.expansion import expand
+from pyswarm.images.instructions import Instruction, instructions
+
 _MOUNT = re.compile(r"--mount=([^\s\\]+)")
 _SYNONYMS = {"dst": "target", "destination": "target", "src": "source", "readwrite": "rw", "readonly": "ro"}
 PACKED = ".pyswarm-contexts"
-"""The folder of a context's archive in which further contexts travel; they are named by their paths in the archive."""
+"""The directory of a context archive that holds the additional contexts. Requests name them by their archive paths."""
+
+
+def global_arguments(dockerfile: Sequence[Instruction], given: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the values of the arguments that are declared before the first FROM, and of all `given` ones."""
+    values = dict(given)
+    for each in takewhile(lambda each: each.keyword == "ARG", dockerfile):
+        for name, equals, default in (word.partition("=") for word in each.words):
+            if equals and name not in given:
+                values[name] = expand(default, values, each.escape)
+    return values
+
+
+def sources(instruction: Instruction) -> Sequence[str]:
+    """Return the unexpanded names of the stages, images or contexts that an instruction reads from."""
+    if instruction.keyword == "FROM":
+        return instruction.words[:1]
+    pairs = [flag.partition("=") for flag in instruction.flags]
+    names = (
+        mount_fields(text).get("from") if flag == "--mount" else flag == "--from" and text
+        for flag, _, text in pairs
+    )
+    return [name for name in names if name]
 
 
 def bases(dockerfile: str, arguments: Mapping[str, str]) -> Sequence[str]:
-    """The images that it names, with the build's arguments put in; stages are among them."""
-    return [Template(name).safe_substitute(arguments) for name in _BASE.findall(dockerfile)]
+    """Return the images and stages that a Dockerfile reads from, with build arguments and their defaults expanded."""
+    parsed = list(instructions(dockerfile))
+    values = global_arguments(parsed, arguments)
+    return [expand(name, values, each.escape) for each in parsed for name in sources(each)]
 
 
 def mount_fields(text: str) -> dict[str, str]:
-    """What follows `--mount=`, each field by one of its names; "" for those without a value."""
+    """Parse the value of `--mount=`. Synonyms get one name, and a field without a value is ""."""
     pairs = (field.partition("=") for field in re.sub("[\"']", "", text).split(","))
     return {_SYNONYMS.get(name.lower(), name.lower()): value for name, _, value in pairs}
 
@@ -30,7 +56,7 @@ def _mounts(dockerfile: str, kind: str) -> Sequence[Mapping[str, str]]:
 
 
 def secrets(dockerfile: str) -> Sequence[str]:
-    """The names of the secrets that its steps mount."""
+    """Return the names of the secrets that the Dockerfile's steps mount."""
     names = (
         each.get("id") or each.get("target", "").rpartition("/")[2] for each in _mounts(dockerfile, "secret")
     )
@@ -38,12 +64,12 @@ def secrets(dockerfile: str) -> Sequence[str]:
 
 
 def agents(dockerfile: str) -> Sequence[str]:
-    """The names of the SSH agents that its steps mount."""
+    """Return the names of the SSH agents that the Dockerfile's steps mount."""
     return list(dict.fromkeys(each.get("id") or "default" for each in _mounts(dockerfile, "ssh")))
 
 
 def ignored(text: str) -> Sequence[tuple[str, bool]]:
-    """The patterns of a `.dockerignore`, and whether each is an exception. Later ones win."""
+    """Return the patterns of a `.dockerignore`, each with whether it is an exception. Later patterns win."""
     found: list[tuple[str, bool]] = []
     for line in text.removeprefix("\ufeff").split("\n"):
         pattern = "" if line.startswith("#") else line.strip()

@@ -21,6 +21,7 @@ from pyswarm.docker import human
 from pyswarm.docker.gotemplate import Struct
 from pyswarm.docker.time_parsing import duration, moment
 from pyswarm.errors import Invalid
+from pyswarm.images.dockerignore import excluded, ignored_by
 from pyswarm.logs.lines import Prefix, lines
 from pyswarm.objects import TaskState
 from pyswarm.specs import GenericResource, NetworkAttachmentSpec, PortConfig, Ulimit
@@ -306,7 +307,7 @@ def test_dockerignore(tmp_path: Path) -> None:
     ],
 )
 def test_ignore_patterns(pattern: str, path: str, out: bool) -> None:
-    assert context_archive.excluded(path, context_archive.ignored_by([pattern])) is out
+    assert excluded(path, ignored_by([pattern])) is out
 
 
 def test_pools_of_a_network() -> None:

@@ -1,19 +1,22 @@
-"""A Dockerfile of today, by BuildKit's rules, in the words that every release of buildah knows. Pure."""
+"""Translate a Dockerfile with BuildKit's semantics into one that gives the same image on every supported buildah. Pure.
 
-from node_agent.images.dockerfile.reading import check, instructions
-from node_agent.images.dockerfile.stages import Answer, Contents, Knows, Question, Settings
-from node_agent.images.dockerfile.writing import CONTEXT, Written, ignore_file, written
+tests/builds compares the results with BuildKit's.
+"""
+
+from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Option
+from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation, ignore_file
+from node_agent.images.dockerfile.translate import translate
 
 __all__ = [
     "CONTEXT",
-    "Answer",
+    "EMPTY",
+    "BaseImage",
     "Contents",
-    "Knows",
-    "Question",
-    "Settings",
-    "Written",
-    "check",
+    "Image",
+    "Inputs",
+    "Option",
+    "Step",
+    "Translation",
     "ignore_file",
-    "instructions",
-    "written",
+    "translate",
 ]

@@ -1,0 +1,84 @@
+"""Shows a running build or pull on standard error: its current step, that step's last line and the elapsed time."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import sys
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+from pyswarm.clock import Clock
+from pyswarm.concurrency import run_concurrently
+
+_REDRAW = 0.2
+"""Seconds between two drawings."""
+_STEP = re.compile(r"(?:\[(\d+)/(\d+)\] )?STEP (\d+/\d+): (.*)")
+_CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x1f\x7f-\x9f]")
+
+
+@dataclass(slots=True)
+class Activity:
+    """The state of one build or pull, as its output tells it."""
+
+    title: str
+    step: str = ""
+    last_line: str = ""
+
+    def see(self, line: str) -> bool:
+        """Take a line of output. Returns whether it begins a step."""
+        line = " ".join(_CONTROL.sub("", line.replace("\t", " ")).split())
+        found = _STEP.fullmatch(line)
+        if found is None:
+            self.last_line = line or self.last_line
+            return False
+        stage = f"stage {found[1]}/{found[2]}, " if found[1] else ""
+        self.step, self.last_line = f"{stage}step {found[3]}: {found[4]}", ""
+        return True
+
+    def lines(self, seconds: float, width: int) -> list[str]:
+        """Return the lines to draw, none longer than `width`."""
+        minutes, rest = divmod(int(seconds), 60)
+        details = (f"  {text}" for text in (self.step, self.last_line) if text)
+        lines = (f"{self.title} ({minutes}:{rest:02})", *details)
+        return [line if len(line) <= width else f"{line[: width - 1]}…" for line in lines]
+
+
+def is_interactive() -> bool:
+    """Return whether standard error is a terminal that can redraw lines."""
+    return sys.stderr.isatty() and os.environ.get("TERM", "dumb") != "dumb"
+
+
+@asynccontextmanager
+async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], None]]:
+    """Yield the function that takes the output's lines. A terminal shows them in a block that is redrawn, and erased at
+    the end; anything else gets one line per step."""
+    state, started = Activity(title), clock.monotonic()
+
+    def see(line: str) -> None:
+        if state.see(line) and not is_interactive():
+            print(f"  {state.step}", file=sys.stderr, flush=True)
+
+    async def redraw() -> None:
+        while is_interactive():
+            width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
+            _draw(state.lines(clock.monotonic() - started, width))
+            await asyncio.sleep(_REDRAW)
+
+    try:
+        async with run_concurrently(redraw()):
+            yield see
+    finally:
+        if is_interactive():
+            _draw([])
+
+
+def _draw(lines: list[str]) -> None:
+    """Replace everything below the cursor, and return the cursor there. Wrapping is off meanwhile, because a line with
+    wide characters may not fit."""
+    back = f"\x1b[{len(lines)}A" if lines else ""
+    body = "".join(f"{line}\x1b[K\n" for line in lines)
+    sys.stderr.write(f"\r\x1b[?7l{body}\x1b[J{back}\x1b[?7h")
+    sys.stderr.flush()

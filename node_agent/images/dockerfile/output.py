@@ -1,0 +1,71 @@
+"""The files that buildah is given, and its output translated back into the user's terms."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from node_agent.images.dockerfile.inputs import Contents, Image, Option
+
+CONTEXT = "pyswarm-heredocs"
+"""The name of the additional context that holds `Translation.files`."""
+EMPTY = "empty"
+"""An empty directory in that context."""
+_STEP = re.compile(r"(\[(\d+)/\d+\] )?STEP (\d+)/\d+: ")
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    text: str
+    """One instruction for buildah."""
+    original: str = ""
+    """The instruction as the user wrote it; "" for a step that the translation added."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Translation:
+    """A Dockerfile for buildah, and what is needed to build it."""
+
+    stages: Sequence[Sequence[Step]] = ()
+    """The last stage is the target."""
+    files: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The text of each here-document, by its path in CONTEXT. The files must be executable by every user."""
+    arguments: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The build arguments to pass to buildah."""
+    warnings: Sequence[str] = ()
+    missing: Image | Contents | Option | None = None
+    """The input that is needed to continue. If there is one, `stages` ends where the translation stopped."""
+
+    @property
+    def text(self) -> str:
+        """The Dockerfile. A line that ends with a backslash gets an empty comment so that it is not continued."""
+        lines = (step.text for stage in self.stages for step in stage)
+        return "".join(f"{line} #\n" if line.endswith("\\") else f"{line}\n" for line in lines)
+
+    def restore_step(self, line: str) -> str | None:
+        """Return buildah's `STEP 2/5: ...` line with the user's instruction and numbering, "" for a step that the
+        translation added, and None for any other line."""
+        found = _STEP.match(line)
+        if found is None or not 0 < int(found[2] or 1) <= len(self.stages):
+            return None
+        steps, number = self.stages[int(found[2] or 1) - 1], int(found[3])
+        if not 0 < number <= len(steps):
+            return None
+        done, total = (sum(1 for step in part if step.original) for part in (steps[:number], steps))
+        original = steps[number - 1].original
+        return f"{found[1] or ''}STEP {done}/{total}: {original}" if original else ""
+
+    def restore_error(self, text: str) -> str:
+        """Return buildah's error with the failed step as the user wrote it."""
+        for step in (step for stage in self.stages for step in stage if step.original):
+            text = text.replace(f'STEP "{step.text}"', f'STEP "{step.original}"')
+        return text
+
+
+def ignore_file(patterns: Iterable[tuple[str, bool]]) -> str:
+    """Return a `.dockerignore` for buildah, which treats spaces around a pattern as part of it."""
+    return "".join(
+        f"{'!' if exception else ''}{chr(92) if pattern.startswith(('#', '!')) else ''}{pattern}\n"
+        for pattern, exception in patterns
+    )

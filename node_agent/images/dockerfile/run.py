@@ -1,0 +1,122 @@
+"""Translate the command and the mounts of `RUN`.
+
+buildah 1.28 has no here-documents, accepts only absolute mount targets, provides secrets only as files, and takes a
+step from its cache even if the mounted files have changed.
+"""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import re
+import shlex
+from collections.abc import Callable
+from contextlib import suppress
+
+from node_agent.images.dockerfile.output import CONTEXT
+from node_agent.images.dockerfile.stage import Stage, short_digest
+from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import mount_fields
+from pyswarm.images.instructions import HEREDOC, Instruction
+
+Source = Callable[[str, str], tuple[str, str]]
+"""Takes a bind mount's `from` and `source`; returns `from` for buildah and a digest of the mounted files."""
+
+
+def translate_run(instruction: Instruction, stage: Stage, source: Source, files: dict[str, str]) -> str:
+    """Return the instruction for buildah. A script with a `#!` line is added to `files`; any other script is passed to
+    the step's shell as text, so that SHELL applies."""
+    flags: list[str] = []
+    # In buildah ENV always wins over ARG; in BuildKit the later of the two does.
+    shadowed = {name: value for name, value in stage.arguments.items() if stage.env.get(name, value) != value}
+    prelude = "".join(f"{_eval(f'export {name}={shlex.quote(value)}')}; " for name, value in shadowed.items())
+    for flag in instruction.flags:
+        if flag.startswith("--mount="):
+            fields = _fields(flag.removeprefix("--mount="), stage)
+            if fields["type"] == "secret" and "env" in fields:
+                mount, export = _secret_variable(fields.pop("env"), fields)
+                flags.append(mount)
+                prelude += export
+                if "target" not in fields:
+                    continue
+            flags += _mount(fields, source)
+        elif flag not in ("--network=default", "--security=sandbox"):
+            flags.append(flag)
+    command = instruction.arguments
+    if instruction.documents:
+        first = instruction.documents[0]
+        if HEREDOC.match(command) and first.text.startswith("#!"):
+            path, command = add_file(first.name, first.text, files), f"/run/heredoc/{first.name}"
+            flags.append(f"--mount=type=bind,from={CONTEXT},source={path},target={command}")
+        else:
+            command = one_line_script(instruction)
+    return " ".join(("RUN", *flags, _with_prelude(prelude, command)))
+
+
+def one_line_script(instruction: Instruction) -> str:
+    """Return a one-line shell command that runs a command with here-documents."""
+    if HEREDOC.match(instruction.arguments):
+        return _eval(instruction.documents[0].text)
+    return _eval(
+        "\n".join((instruction.arguments, *(each.text + each.name for each in instruction.documents)))
+    )
+
+
+def add_file(name: str, text: str, files: dict[str, str]) -> str:
+    """Add a here-document to `files` and return its path, which changes with the text so that the cache notices."""
+    path = f"{short_digest(text)}/{name}"
+    files[path] = text
+    return path
+
+
+def _eval(script: str) -> str:
+    """`<<` is escaped because newer releases of buildah would take it for a here-document."""
+    text = script.rstrip("\n").replace("\\", "\\\\").replace("\n", "\\n").replace("'", "\\0047")
+    return f"""eval "$(printf %b '{text.replace("<<", "<" + chr(92) + "0074")}')\""""
+
+
+def _with_prelude(prelude: str, command: str) -> str:
+    """Put shell commands before a command in shell or exec form."""
+    if prelude and command.startswith("["):
+        with suppress(ValueError):
+            return json.dumps(["/bin/sh", "-c", f'{prelude}exec "$@"', "sh", *json.loads(command)])
+    return prelude + command
+
+
+def _fields(text: str, stage: Stage) -> dict[str, str]:
+    fields = {name: stage.expand(value) for name, value in {"type": "bind", **mount_fields(text)}.items()}
+    if "target" in fields:
+        fields["target"] = posixpath.normpath(posixpath.join(stage.working_dir, fields["target"]))
+    if fields.get("required") == "":
+        fields["required"] = "true"
+    if fields["type"] == "cache" and fields.get("sharing") == "private":
+        fields["sharing"] = "locked"
+    return fields
+
+
+def _mount(fields: dict[str, str], source: Source) -> list[str]:
+    """The cache goes by a step's text, so a bind mount adds the digest of its files to that text. It does so as the id
+    of a secret that does not exist, for which nothing is mounted."""
+    if fields["type"] != "bind":
+        return [_flag(fields)]
+    origin, digest = source(fields.get("from", ""), fields.get("source", ""))
+    marker = {"type": "secret", "id": f"contents-{short_digest(digest)}"}
+    return [_flag({**fields, "from": origin} if origin else fields), _flag(marker)]
+
+
+def _flag(fields: dict[str, str]) -> str:
+    return "--mount=" + ",".join(f"{name}={value}" if value else name for name, value in fields.items())
+
+
+def _secret_variable(name: str, fields: dict[str, str]) -> tuple[str, str]:
+    """Return the flag that mounts a secret and the shell commands that export it as a variable.
+
+    The dot preserves line breaks at the end of the secret. Standard error is dropped because `sh -x` would print the
+    secret there."""
+    if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
+        raise Invalid(f"RUN --mount=type=secret: env={name} is not a valid variable name")
+    file = f"/.secret-{name}"
+    id = fields.get("id") or fields.get("target", "").rpartition("/")[2]
+    read = f'{name}="$(cat {file}; echo .)"; export {name}="${{{name}%.}}"'
+    mount = _flag({**fields, "id": id, "target": file, "mode": "0444"})
+    return mount, f"if [ -e {file} ]; then {read}; fi 2>/dev/null; "

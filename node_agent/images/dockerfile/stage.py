@@ -1,0 +1,92 @@
+"""The state of one build stage at a line of the Dockerfile, and the steps that were translated so far."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from node_agent.images.dockerfile.inputs import BaseImage
+from node_agent.images.dockerfile.output import Step
+from pyswarm.errors import Invalid
+from pyswarm.images.expansion import expand
+from pyswarm.images.instructions import Instruction, instructions
+
+_DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+@dataclass(slots=True, kw_only=True)
+class Stage:
+    name: str
+    """In lower case; the stage's number if it has no name."""
+    escape: str = "\\"
+    env: dict[str, str] = field(default_factory=dict[str, str])
+    """The environment of the image."""
+    arguments: dict[str, str] = field(default_factory=dict[str, str])
+    """The declared build arguments that have a value, unless a later ENV has replaced it."""
+    working_dir: str = "/"
+    user: str = ""
+    shell: Sequence[str] = ()
+    volumes: list[str] = field(default_factory=list[str])
+    ports: list[str] = field(default_factory=list[str])
+    triggers: list[Instruction] = field(default_factory=list[Instruction])
+    steps: list[Step] = field(default_factory=list[Step])
+
+    @classmethod
+    def from_image(cls, name: str, image: BaseImage) -> Stage:
+        pairs = (each.partition("=") for each in (f"PATH={_DEFAULT_PATH}", *image.env))
+        return cls(
+            name=name,
+            env={key: value for key, _, value in pairs},
+            working_dir=image.working_dir or "/",
+            user=image.user,
+            shell=image.shell,
+            volumes=list(image.volumes),
+            triggers=list(instructions("\n".join(image.triggers))),
+        )
+
+    def child(self, name: str) -> Stage:
+        """Return a stage that begins with `FROM` this one. In it, ENV wins over inherited arguments."""
+        return Stage(
+            name=name,
+            env=dict(self.env),
+            arguments={key: value for key, value in self.arguments.items() if key not in self.env},
+            working_dir=self.working_dir,
+            user=self.user,
+            shell=self.shell,
+            volumes=list(self.volumes),
+            ports=list(self.ports),
+            triggers=list(self.triggers),
+        )
+
+    @property
+    def variables(self) -> Mapping[str, str]:
+        return {**self.env, **self.arguments}
+
+    def expand(self, word: str) -> str:
+        return expand(word, self.variables, self.escape)
+
+    def quote(self, value: str) -> str:
+        """Return a word that buildah expands to exactly `value`, and that differs for different values.
+
+        A line break cannot be written in a Dockerfile, so it stays a reference to the variable that it came from.
+        The digest of the value is appended as the name of an unset variable, because the cache goes by the text."""
+        if "\n" not in value:
+            return shlex.quote(value)
+        names = {text: name for name, text in {**self.arguments, **self.env}.items() if "\n" in text}
+        pattern = "|".join(map(re.escape, sorted(names, key=len, reverse=True)))
+        parts = re.split(f"({pattern})", value) if names else [value]
+        word = "".join(
+            f'"${{{names[part]}}}"' if part in names else shlex.quote(part) for part in parts if part
+        )
+        if "\n" in word:
+            raise Invalid(
+                "a variable with several lines can only be used whole outside of RUN: change it in a RUN step"
+            )
+        return f"{word}${{PYSWARM_{short_digest(value)}}}"
+
+
+def short_digest(text: str) -> str:
+    return hashlib.sha256(text.encode(errors="surrogateescape")).hexdigest()[:16]

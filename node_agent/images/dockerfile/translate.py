@@ -1,0 +1,400 @@
+"""Translate a Dockerfile stage by stage.
+
+buildah looks up a step in its cache by the step's text, before it expands variables. So every variable outside of RUN
+is expanded here, and buildah sees only literal values.
+"""
+
+from __future__ import annotations
+
+import json
+import posixpath
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import zip_longest
+from typing import Literal
+
+from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Missing, Option, require
+from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation
+from node_agent.images.dockerfile.run import add_file, one_line_script, translate_run
+from node_agent.images.dockerfile.stage import Stage
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import global_arguments, sources
+from pyswarm.images.expansion import expand, expand_document
+from pyswarm.images.instructions import HEREDOC, Instruction, instructions
+
+_PORTS = re.compile(r"(\d{1,5})(?:-(\d{1,5}))?(/\w+)?")
+_NEWLINE = "PYSWARM_NEWLINE"
+_SCRIPT_SHOWN = 60
+"""How many characters of a here-document are shown with its step."""
+
+
+def translate(text: str, request: BuildImage, node_platform: str, inputs: Inputs) -> Translation:
+    """Translate the stages that the request's target needs, or stop at the first input that is missing.
+
+    The result includes the request's arguments, labels and target. Raises Invalid."""
+    translator = _Translator(list(instructions(text)), request, node_platform, inputs)
+    missing = None
+    try:
+        translator.run()
+    except Missing as needed:
+        missing = needed.key
+    return Translation(
+        stages=[stage.steps for stage in translator.stages],
+        files=translator.files,
+        arguments=translator.passed,
+        warnings=translator.warnings,
+        missing=missing,
+    )
+
+
+class _Translator:
+    def __init__(self, parsed: Sequence[Instruction], request: BuildImage, node: str, inputs: Inputs) -> None:
+        self._request = request
+        self._inputs = inputs
+        self._node = node
+        self._platform = next(iter(request.platforms), node)
+        automatic = {**_platform_arguments("BUILD", node), **_platform_arguments("TARGET", self._platform)}
+        self._given = {**automatic, **request.args}
+        self._globals = global_arguments(parsed, self._given)
+        self._blocks = _split(parsed)
+        self._names = [_stage_name(block[0], number) for number, block in enumerate(self._blocks)]
+        self._needed: set[int] = set()
+        keywords = [each.keyword for each in parsed if not each.onbuild]
+        # buildah ignores EXPOSE 53/udp after EXPOSE 53, unless both are in one instruction.
+        self._ports_last = keywords.count("EXPOSE") > 1
+        self._base_use: Literal["base", "run"] = (
+            "run" if any(each.keyword == "RUN" for each in parsed) else "base"
+        )
+        declared = {word.partition("=")[0] for each in parsed if each.keyword == "ARG" for word in each.words}
+        self.passed = {name: value for name, value in request.args.items() if name not in declared}
+        self.stages: list[Stage] = []
+        self.files: dict[str, str] = {}
+        self.warnings: list[str] = []
+
+    def run(self) -> None:
+        target = (
+            self._find(self._request.target, len(self._blocks))
+            if self._request.target
+            else len(self._blocks) - 1
+        )
+        if target is None:
+            raise Invalid(f'target stage "{self._request.target}" could not be found in the Dockerfile')
+        self._mark_needed(target)
+        for number, (start, *body) in enumerate(self._blocks[: target + 1]):
+            if number not in self._needed:  # an empty stage keeps the numbering
+                self.stages.append(Stage(name=str(number), steps=[Step("FROM scratch")]))
+                continue
+            stage = self._begin(start, self._names[number])
+            triggers, stage.triggers = stage.triggers, []
+            todo = [*(replace(each, onbuild=False) for each in triggers), *body]
+            for each, following in zip(todo, [*todo[1:], None], strict=False):
+                stage.escape = each.escape
+                if each.onbuild:
+                    stage.triggers.append(each)
+                else:
+                    lines = list(self._translate(each, stage, following))
+                    stage.steps += [
+                        Step(*pair)
+                        for pair in zip_longest(lines, [_summary(each)][: len(lines)], fillvalue="")
+                    ]
+        self._finish(self.stages[-1])
+
+    # ------------------------------------------------------------------------------ stages
+
+    def _find(self, name: str, before: int) -> int | None:
+        """Return the number of an earlier stage. An additional context of the same name replaces a stage."""
+        if name in self._request.additional_contexts:
+            return None
+        return next((n for n in range(before) if name.lower() in (self._names[n], str(n))), None)
+
+    def _mark_needed(self, target: int) -> None:
+        self._needed.add(target)
+        for number in range(target, 0, -1):
+            for each in self._blocks[number] if number in self._needed else ():
+                for name in sources(each):
+                    if "$" in name and each.keyword != "FROM":  # known only once the stage is translated
+                        self._needed.update(range(number))
+                    elif (found := self._find(expand(name, self._globals, each.escape), number)) is not None:
+                        self._needed.add(found)
+
+    def _begin(self, start: Instruction, name: str) -> Stage:
+        base = expand(start.words[0], self._globals, start.escape)
+        if not base:
+            raise Invalid(f"{start.text}: the base image's name is empty: give the argument a value")
+        flags = [expand(flag, self._globals, start.escape) for flag in start.flags]
+        platforms = [flag.removeprefix("--platform=") for flag in flags if flag.startswith("--platform=")]
+        if len(platforms) < len(flags):
+            raise Invalid(f"{start.text}: FROM only supports the --platform flag")
+        platform = next(filter(None, platforms), self._platform)
+        parent = self._find(base, len(self.stages))
+        if parent is not None:
+            stage, reference = self.stages[parent].child(name), self._reference(parent)
+        else:
+            image = BaseImage() if base == "scratch" else self._image(base, platform, self._base_use)
+            stage, reference = Stage.from_image(name, image), image.id
+        stage.steps.append(Step(f"FROM {reference} AS {self._reference(len(self.stages))}", start.text))
+        if self._platform != self._node and parent is None:  # the cache does not tell platforms apart
+            stage.steps.append(Step(f"ARG {_identifier(self._platform)}=1"))
+        self.stages.append(stage)
+        stage.steps += [Step(self._declare(stage, key, value)) for key, value in stage.arguments.items()]
+        return stage
+
+    def _reference(self, number: int) -> str:
+        """Return the name that a stage has for buildah, which unlike BuildKit is case-sensitive."""
+        return f"pyswarm-stage-{number}"
+
+    def _image(self, name: str, platform: str, use: Literal["files", "base", "run"]) -> BaseImage:
+        return require(self._inputs.images, Image(name, "" if platform == self._node else platform, use))
+
+    def _source(self, name: str) -> tuple[str, int | None]:
+        """Resolve the value of `--from`: return it for buildah, and the number of the stage that it names."""
+        number = self._find(name, len(self.stages) - 1)
+        if number is not None and number not in self._needed:
+            raise Invalid(
+                f"an ONBUILD trigger of a base image reads from the stage {name}: that is not supported"
+            )
+        if number is not None:
+            return self._reference(number), number
+        place = self._request.additional_contexts.get(name, "docker-image://")
+        return (
+            self._image(name, self._platform, "files").id if place.startswith("docker-image://") else name
+        ), None
+
+    def _mounted(self, name: str, path: str) -> tuple[str, str]:
+        reference, number = self._source(name) if name else ("", None)
+        if number is None:
+            return reference, require(
+                self._inputs.digests, Contents(name, path)
+            ) if reference == name else reference
+        # buildah 1.28 mounts a stage without its last step if that came from the cache.
+        idle, steps = Step("ARG PYSWARM_MOUNTED"), self.stages[number].steps
+        if steps[-1] != idle:
+            steps.append(idle)
+        return reference, require(self._inputs.digests, Contents(reference, stage=True))
+
+    def _finish(self, stage: Stage) -> None:
+        """Add the instructions that were held back, and the request's labels.
+
+        buildah 1.28 discards what RUN writes below a VOLUME. It also forgets `--label` if the last step is cached."""
+        late = (
+            [f"VOLUME {json.dumps([stage.quote(path) for path in stage.volumes])}"] if stage.volumes else []
+        )
+        late += [f"EXPOSE {' '.join(stage.ports)}"] if stage.ports and self._ports_last else []
+        late += [f"ONBUILD {_trigger(each)}" for each in stage.triggers]
+        stage.steps += [Step(line, line) for line in late]
+        labels = sorted(self._request.labels.items())
+        if any("\n" in key + value for key, value in labels):
+            stage.arguments[_NEWLINE] = self.passed[_NEWLINE] = "\n"
+            stage.steps.append(Step(f"ARG {_NEWLINE}"))
+        if labels:
+            stage.steps.append(Step(f"LABEL {_pairs(stage, labels)}"))
+
+    # ------------------------------------------------------------------------------ instructions
+
+    def _translate(self, each: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
+        """Yield the instructions for buildah that stand for one of the user's, and update the stage."""
+        match each.keyword:
+            case _ if not each.arguments and each.keyword not in ("CMD", "ENTRYPOINT"):
+                raise Invalid(f"{each.keyword} requires at least one argument")
+            case "ARG":
+                yield from [self._argument(stage, word) for word in each.words]
+            case "ENV" | "LABEL":
+                yield _assignments(each, stage)
+            case "RUN":
+                yield translate_run(each, stage, self._mounted, self.files)
+            case "COPY" | "ADD":
+                yield from self._copy(each, stage)
+            case "WORKDIR":
+                yield from _workdir(each, stage, following)
+            case "USER":
+                stage.user = stage.expand(each.rest)
+                yield f"USER {stage.quote(stage.user)}"
+            case "STOPSIGNAL":
+                yield f"STOPSIGNAL {stage.quote(stage.expand(each.rest))}"
+            case "VOLUME":
+                stage.volumes += map(stage.expand, _paths(each))
+            case "EXPOSE":
+                ports = [port for word in stage.expand(each.rest).split() for port in _each_port(word)]
+                stage.ports += ports
+                if ports and not self._ports_last:
+                    yield f"EXPOSE {' '.join(ports)}"
+            case "SHELL":
+                stage.shell = _json_list(each.rest) or ()
+                yield each.text
+            case "CMD" | "ENTRYPOINT" if stage.shell and _json_list(each.rest) is None:
+                yield f"{each.keyword} {json.dumps([*stage.shell, each.rest])}"  # buildah uses SHELL only for RUN
+            case "HEALTHCHECK":
+                yield self._healthcheck(each)
+            case _:
+                yield each.text
+
+    def _argument(self, stage: Stage, word: str) -> str:
+        name, equals, default = word.partition("=")
+        value = self._given.get(
+            name, stage.expand(default) if equals and name not in self._given else self._globals.get(name)
+        )
+        if value is None:
+            return f"ARG {stage.quote(name)}"
+        line = self._declare(stage, name, value)
+        stage.arguments[name] = value
+        return line
+
+    def _declare(self, stage: Stage, name: str, value: str) -> str:
+        if name in self._given:
+            self.passed[name] = value
+            return f"ARG {name}"
+        return f"ARG {name}={stage.quote(value)}"
+
+    def _copy(self, each: Instruction, stage: Stage) -> Iterator[str]:
+        """`--link` is dropped, since it changes only how layers are cached. Here-documents come from CONTEXT."""
+        flags = [stage.expand(flag) for flag in each.flags if flag.partition("=")[0] != "--link"]
+        flags = [
+            f"--from={self._source(flag.removeprefix('--from='))[0]}" if flag.startswith("--from=") else flag
+            for flag in flags
+            if flag not in ("--from=", "--chown=", "--chmod=")
+        ]
+        if any(re.search(r"\s", flag) for flag in flags):
+            raise Invalid(f"{each.text}: the value of a flag contains a space or a line break")
+        paths = [stage.expand(word) for word in _paths(each) if not (each.documents and HEREDOC.match(word))]
+        if len(paths) > 1 or not each.documents:
+            yield _copy_line(each.keyword, flags, paths, stage)
+        if each.documents:
+            texts = [
+                (d.name, expand_document(d.text, stage.variables) if d.expand else d.text)
+                for d in each.documents
+            ]
+            mode = [] if any(flag.startswith("--chmod=") for flag in flags) else ["--chmod=0644"]
+            files = [add_file(name, text, self.files) for name, text in texts]
+            yield _copy_line("COPY", [f"--from={CONTEXT}", *flags, *mode], [*files, *paths[-1:]], stage)
+
+    def _healthcheck(self, each: Instruction) -> str:
+        kept = [flag for flag in each.flags if not flag.startswith("--start-interval=")]
+        if kept == each.flags or require(self._inputs.options, Option("--healthcheck-start-interval")):
+            return each.text
+        self.warnings.append(
+            "this node's buildah ignores HEALTHCHECK --start-interval: set start_interval in the service's healthcheck"
+        )
+        return " ".join((each.keyword, *kept, each.arguments))
+
+
+def _split(parsed: Sequence[Instruction]) -> Sequence[Sequence[Instruction]]:
+    """Group the instructions into stages, each beginning with its FROM."""
+    blocks: list[list[Instruction]] = []
+    for each in parsed:
+        if each.keyword == "FROM" and each.onbuild:
+            raise Invalid("FROM is not allowed as an ONBUILD trigger")
+        if each.keyword == "FROM":
+            blocks.append([each])
+        elif blocks:
+            blocks[-1].append(each)
+        elif each.keyword != "ARG":
+            raise Invalid(f"{each.text}: only ARG may come before the Dockerfile's first FROM")
+    if not blocks:
+        raise Invalid("the Dockerfile cannot be empty: it needs a FROM instruction")
+    return blocks
+
+
+def _stage_name(start: Instruction, number: int) -> str:
+    match [word.lower() for word in start.words]:
+        case [_]:
+            return str(number)
+        case [_, "as", name]:
+            return name
+        case _:
+            raise Invalid(f"{start.text}: write FROM IMAGE, or FROM IMAGE AS NAME")
+
+
+def _platform_arguments(prefix: str, platform: str) -> Mapping[str, str]:
+    parts = zip(("OS", "ARCH", "VARIANT"), [*platform.split("/"), "", ""], strict=False)
+    return {f"{prefix}PLATFORM": platform, **{prefix + name: value for name, value in parts}}
+
+
+def _identifier(platform: str) -> str:
+    return "PYSWARM_" + re.sub(r"\W", "_", platform).upper()
+
+
+def _assignments(each: Instruction, stage: Stage) -> str:
+    """Translate ENV or LABEL. All values of one instruction see the variables as they were before it."""
+    words = each.words
+    if "=" not in words[0] and len(words) > 1:
+        words = [f"{words[0]}={each.arguments[len(words[0]) :].strip()}"]
+    if bare := [word for word in words if "=" not in word]:
+        raise Invalid(f"{each.text}: {bare[0]} has no value: write NAME=value")
+    pairs = [
+        (stage.expand(key), stage.expand(value)) for key, _, value in (word.partition("=") for word in words)
+    ]
+    line = f"{each.keyword} {_pairs(stage, pairs)}"
+    for key, value in pairs if each.keyword == "ENV" else ():
+        stage.env[key] = value
+        stage.arguments.pop(key, None)
+    return line
+
+
+def _workdir(each: Instruction, stage: Stage, following: Instruction | None) -> Iterator[str]:
+    """buildah stores a new working directory only with the next step that makes a layer, and not always as the current
+    user's. Unless that makes no difference, the directory is created by copying nothing into it."""
+    path = posixpath.join(stage.working_dir, stage.expand(each.rest))
+    stage.working_dir = "/" + posixpath.normpath(path).lstrip("/")
+    yield f"WORKDIR {stage.quote(stage.working_dir)}"
+    if stage.user not in ("", "0", "root"):
+        yield f"COPY --from={CONTEXT} --chown={stage.quote(stage.user)} {EMPTY} ./"
+    elif following is None or following.onbuild or not _is_plain_layer(following):
+        yield f"COPY --from={CONTEXT} {EMPTY} ./"
+
+
+def _is_plain_layer(each: Instruction) -> bool:
+    return each.keyword in ("RUN", "COPY", "ADD") and not any(
+        flag.startswith("--chown") for flag in each.flags
+    )
+
+
+def _pairs(stage: Stage, pairs: Sequence[tuple[str, str]]) -> str:
+    return " ".join(f"{stage.quote(key)}={stage.quote(value)}" for key, value in pairs)
+
+
+def _json_list(text: str) -> Sequence[str] | None:
+    """Return the words of an instruction in exec form; None for one in shell form."""
+    with suppress(ValueError):
+        if text.startswith("["):
+            return [str(word) for word in json.loads(text)]
+    return None
+
+
+def _paths(each: Instruction) -> Sequence[str]:
+    return _json_list(each.arguments) or each.words
+
+
+def _copy_line(keyword: str, flags: Sequence[str], paths: Sequence[str], stage: Stage) -> str:
+    quoted = [stage.quote(path) for path in paths]
+    return " ".join((keyword, *flags, " ".join(paths) if quoted == paths else json.dumps(quoted)))
+
+
+def _each_port(word: str) -> Sequence[str]:
+    """Expand a range of ports, which buildah would take for the name of one port."""
+    found = _PORTS.fullmatch(word.rpartition(":")[2])
+    if found is None or not int(found[1]) <= int(found[2] or found[1]) <= 65535:
+        raise Invalid(f"EXPOSE {word}: write PORT or FIRST-LAST, optionally with /tcp, /udp or /sctp")
+    return [
+        f"{port}{(found[3] or '').lower()}" for port in range(int(found[1]), int(found[2] or found[1]) + 1)
+    ]
+
+
+def _trigger(each: Instruction) -> str:
+    """Return an ONBUILD trigger as the image stores it."""
+    if not each.documents:
+        return each.text
+    if each.keyword != "RUN" or each.documents[0].text.startswith("#!"):
+        raise Invalid(
+            f"ONBUILD {each.text}: here-documents are supported in ONBUILD only as shell scripts for RUN"
+        )
+    return " ".join(("RUN", *each.flags, one_line_script(each)))
+
+
+def _summary(each: Instruction) -> str:
+    if not each.documents:
+        return each.text
+    script = " ".join(each.documents[0].text.split())
+    return f"{each.text} ({script if len(script) <= _SCRIPT_SHOWN else f'{script[:_SCRIPT_SHOWN]}...'})"

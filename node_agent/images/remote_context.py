@@ -1,0 +1,106 @@
+"""Fetch a build context that is given as a URL: a git repository, an archive or a single Dockerfile."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import tarfile
+import urllib.request
+from contextlib import suppress
+from http.client import HTTPException
+from pathlib import Path
+
+from pyswarm.errors import Invalid, MissingProgram, Unavailable
+from pyswarm.host.unpacking import unpack
+
+DOWNLOAD_TIMEOUT = 60.0
+"""Seconds that a server may send nothing during a download."""
+_HTTP = ("http://", "https://")
+_GIT = ("git://", "git@", "ssh://", "github.com/")
+
+
+def is_remote(context: str) -> bool:
+    return context.startswith((*_HTTP, *_GIT))
+
+
+async def fetch_context(url: str, work: Path) -> Path:
+    """Fetch a context into the empty directory `work` and return its root. A git URL may end with `#REF:DIRECTORY`."""
+    target = work / "context"
+    target.mkdir()
+    repository, _, fragment = url.partition("#")
+    if repository.startswith(_GIT) or repository.endswith(".git"):
+        ref, _, directory = fragment.partition(":")
+        await _check_out(
+            f"https://{repository}" if url.startswith("github.com/") else repository, ref, target
+        )
+        root = (target / directory.lstrip("/")).resolve()
+        if not root.is_relative_to(target.resolve()) or not root.is_dir():
+            raise Invalid(f"the repository of the build context has no directory {directory}")
+        return root
+    file = work / "download"
+    await asyncio.to_thread(download, url, file)
+    if await asyncio.to_thread(tarfile.is_tarfile, file):
+        await asyncio.to_thread(unpack_context, file, target)
+    else:
+        file.rename(target / "Dockerfile")
+    return target
+
+
+def download(url: str, target: Path) -> None:
+    """Save the file behind an HTTP URL. Blocking. Raises Unavailable."""
+    try:
+        with urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT) as answer, target.open("wb") as file:
+            shutil.copyfileobj(answer, file)
+    except (OSError, HTTPException) as error:
+        raise Unavailable(f"cannot download {url}: {error}") from error
+
+
+def unpack_context(archive: Path, target: Path) -> None:
+    """Unpack a build context. Blocking. Raises Invalid for a member outside of `target`.
+
+    Links may point anywhere, as in any context: buildah resolves them within the context."""
+    try:
+        with tarfile.open(archive) as tar:
+            unpack(tar, target, modes=True)
+    except (tarfile.TarError, OSError) as error:
+        raise Invalid(f"the build context is not a usable tar archive: {error}") from error
+
+
+async def _check_out(repository: str, ref: str, target: Path) -> None:
+    """Check out a branch, tag or commit with its submodules. Like BuildKit, leave no `.git` directory."""
+    await _git(target, "init")
+    await _git(target, "remote", "add", "--", "origin", repository)
+    try:
+        await _git(target, "fetch", "--depth=1", "--", "origin", ref or "HEAD")
+    except Invalid:  # a static web server cannot serve a shallow clone
+        await _git(target, "fetch", "--", "origin", ref or "HEAD")
+    await _git(target, "checkout", "FETCH_HEAD")
+    await _git(target, "submodule", "update", "--init", "--recursive")
+    await asyncio.to_thread(shutil.rmtree, target / ".git")
+
+
+async def _git(directory: Path, *arguments: str) -> None:
+    program = shutil.which("git")
+    if program is None:
+        raise MissingProgram("git", "git", "it fetches this build's context")
+    process = await asyncio.create_subprocess_exec(
+        program,
+        *arguments,
+        cwd=directory,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.DEVNULL,
+        stderr=asyncio.subprocess.PIPE,
+        env={**os.environ, "GIT_TERMINAL_PROMPT": "0"},
+        umask=0o022,
+    )
+    try:
+        _, errors = await process.communicate()
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+    if process.returncode:
+        raise Invalid(
+            f"cannot fetch the build context: git {arguments[0]}: {errors.decode(errors='replace').strip()}"
+        )

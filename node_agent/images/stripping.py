@@ -1,0 +1,72 @@
+"""Variants of an image without its ONBUILD triggers or volumes, which buildah would act on when it must not.
+
+`buildah from` runs an image's triggers on the node, even for a container that is only going to be mounted. And buildah
+1.28 discards what a build's RUN writes below a volume. A variant shares the layers of its image and counts as build cache.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Sequence
+
+from node_agent.images.library import Library
+from node_agent.images.store import VARIANT
+
+_MEDIA_TYPE = "application/vnd.docker."
+
+
+def triggers(library: Library, image_id: str) -> Sequence[str]:
+    """Return an image's ONBUILD instructions."""
+    config = library.store.raw_config(library.get(image_id)).get("config") or {}
+    return config.get("OnBuild") or ()
+
+
+async def stripped(library: Library, image_id: str, *, volumes: bool = False) -> str:
+    """Return the id of the image without its triggers and, if asked, its volumes: its own id if it has none."""
+    image = library.get(image_id)
+    raw = library.store.raw_config(image)
+    config = raw.get("config") or {}
+    unwanted = [name for name in ("OnBuild", "Volumes" if volumes else "") if config.get(name)]
+    if not unwanted:
+        return image.id
+    # buildah's cache compares histories, so the entry keeps steps on the variant apart from steps on the image.
+    entry = {"created": raw.get("created"), "created_by": f"unset {' '.join(unwanted)}", "empty_layer": True}
+    layers = raw["rootfs"].get("diff_ids") or ()
+    history = [*(raw.get("history") or [{"created": raw.get("created")}] * len(layers)), entry]
+    kept = {name: value for name, value in config.items() if name not in unwanted}
+    data = json.dumps({**raw, "config": kept, "history": history, "parent": f"sha256:{image.id}"}).encode()
+    variant = hashlib.sha256(data).hexdigest()
+    if library.store.find(variant) is None:
+        sizes = reversed(list(library.store.layers([image]).values()))
+        await _import(library, variant, data, dict(zip(layers, sizes, strict=False)), layers)
+    return variant
+
+
+async def _import(
+    library: Library, image_id: str, config: bytes, sizes: dict[str, int], layers: Sequence[str]
+) -> None:
+    """Add an image whose layers are all in the store. buildah finds them by their digests and needs no files."""
+    manifest = {
+        "schemaVersion": 2,
+        "mediaType": f"{_MEDIA_TYPE}distribution.manifest.v2+json",
+        "config": {
+            "mediaType": f"{_MEDIA_TYPE}container.image.v1+json",
+            "size": len(config),
+            "digest": f"sha256:{image_id}",
+        },
+        "layers": [
+            {
+                "mediaType": f"{_MEDIA_TYPE}image.rootfs.diff.tar",
+                "size": sizes.get(digest, 0),
+                "digest": digest,
+            }
+            for digest in layers
+        ],
+    }
+    with library.buildah.scratch("variant") as work:
+        (work / "version").write_text("Directory Transport Version: 1.1\n")
+        (work / "manifest.json").write_text(json.dumps(manifest))
+        (work / image_id).write_bytes(config)
+        await library.buildah.run("pull", "--policy=always", f"dir:{work}")
+    await library.buildah.run("tag", image_id, f"{VARIANT}{image_id}")

@@ -1,0 +1,102 @@
+"""Quote removal and variable expansion in the words of a Dockerfile, by BuildKit's rules. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from pyswarm.errors import Invalid
+
+_NAME = re.compile(r"\d+|[@*#?$!-]|\w+")
+_OPERATOR = re.compile(r":?[-+?]|##?|%%?|//?")
+
+
+def expand(word: str, variables: Mapping[str, str], escape: str = "\\") -> str:
+    """Return the word without its quotes and with its variables replaced; an unset variable is empty.
+
+    Raises Invalid for an unclosed quote or brace, an unknown operator, and a missing `${NAME:?}`."""
+    return _Scanner(word, variables, escape).until("")
+
+
+def expand_document(text: str, variables: Mapping[str, str]) -> str:
+    """Return the text of a here-document with its variables replaced. Quotes are ordinary characters there."""
+    return _Scanner(text, variables, "\\", quotes=False).until("")
+
+
+class _Scanner:
+    def __init__(self, text: str, variables: Mapping[str, str], escape: str, *, quotes: bool = True) -> None:
+        self._text = text
+        self._variables = variables
+        self._escape = escape
+        self._quotes = quotes
+        self._at = 0
+
+    def _next(self) -> str:
+        self._at += 1
+        return self._text[self._at - 1 : self._at]
+
+    def _take(self, pattern: re.Pattern[str]) -> str:
+        found = pattern.match(self._text, self._at)
+        self._at = found.end() if found else self._at
+        return found[0] if found else ""
+
+    def until(self, end: str, *, keep_escapes: bool = False) -> str:
+        """Expand up to and including the character `end`; "" is the end of the text."""
+        parts: list[str] = []
+        while (char := self._next()) != end:
+            if not char:
+                raise Invalid(f"cannot expand {self._text!r}: a closing {end} is missing")
+            if char == "$" and end != "'":
+                parts.append(self._variable())
+            elif char == self._escape and end != "'":
+                following = self._next()
+                literal = keep_escapes or (end == '"' and following not in ('"', "$", char))
+                parts.append(char + following if literal else following)
+            elif char in "\"'" and self._quotes and end not in ('"', "'"):
+                parts.append(self.until(char))
+            else:
+                parts.append(char)
+        return "".join(parts)
+
+    def _variable(self) -> str:
+        if not self._text.startswith("{", self._at):
+            name = self._take(_NAME)
+            return self._variables.get(name, "") if name else "$"
+        self._at += 1
+        name, operator = self._take(_NAME), self._take(_OPERATOR)
+        value = self._variables.get(name, "")
+        if not name or (not operator and self._next() != "}"):
+            raise Invalid(f"cannot expand {self._text!r}: bad substitution")
+        if not operator:
+            return value
+        if operator[0] in "#%":
+            return _trimmed(value, operator, self.until("}", keep_escapes=True))
+        if operator[0] == "/":
+            pattern, replacement = _regex(self.until("/", keep_escapes=True)), self.until("}")
+            return re.sub(pattern, lambda _: replacement, value, count=0 if operator == "//" else 1)
+        word = self.until("}")
+        present = bool(value) if operator[0] == ":" else name in self._variables
+        if operator[-1] == "+":
+            return word if present else ""
+        if operator[-1] == "?" and not present:
+            raise Invalid(f"{name}: {word or 'is not set'} (pass it with --build-arg {name}=VALUE)")
+        return value if present else word
+
+
+def _regex(pattern: str) -> str:
+    """Translate a shell pattern with `*` and `?` to a regular expression."""
+    wildcards = {"*": ".*", "?": "."}
+    pieces: list[str] = re.findall(r"\\.|.", re.sub(r"(?<!\\)\*+", "*", pattern), re.DOTALL)
+    return "(?s)" + "".join(wildcards.get(piece) or re.escape(piece[-1]) for piece in pieces)
+
+
+def _trimmed(value: str, operator: str, pattern: str) -> str:
+    """Remove the shortest (`#`, `%`) or longest (`##`, `%%`) prefix or suffix that matches the pattern."""
+    matches = re.compile(_regex(pattern)).fullmatch
+    lengths = range(len(value) + 1)
+    for length in reversed(lengths) if len(operator) == 2 else lengths:
+        if operator[0] == "#" and matches(value, 0, length):
+            return value[length:]
+        if operator[0] == "%" and matches(value, len(value) - length):
+            return value[: len(value) - length]
+    return value

@@ -1,0 +1,115 @@
+"""Split a Dockerfile into instructions, with their flags and here-documents. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from pyswarm.errors import Invalid
+
+_LINE = re.compile(r"[^\n]*\n|[^\n]+")
+_ESCAPE = re.compile(r"#\s*escape\s*=\s*([\\`])\s*\Z", re.IGNORECASE)
+_DIRECTIVE = re.compile(r"#\s*\w+\s*=")
+_INSTRUCTION = re.compile(r"\s*(ONBUILD\s+)?([A-Za-z]+)(?:\s+|\Z)", re.IGNORECASE)
+_KEYWORDS = (
+    *("ADD", "ARG", "CMD", "COPY", "ENTRYPOINT", "ENV", "EXPOSE", "FROM", "HEALTHCHECK", "LABEL"),
+    *("MAINTAINER", "ONBUILD", "RUN", "SHELL", "STOPSIGNAL", "USER", "VOLUME", "WORKDIR"),
+)
+HEREDOC = re.compile(r"""\d*<<(-?)(?:"([^"<]+)"|'([^'<]+)'|([^<"']+))\Z""")
+
+
+@dataclass(frozen=True, slots=True)
+class Document:
+    """A here-document."""
+
+    name: str
+    text: str
+    expand: bool
+    """Whether variables are expanded in the text, which is so unless the name is quoted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Instruction:
+    keyword: str
+    """In upper case. For `ONBUILD RUN` it is RUN."""
+    rest: str
+    """The flags and arguments, with continuation lines joined."""
+    documents: Sequence[Document] = ()
+    onbuild: bool = False
+    escape: str = "\\"
+    """The Dockerfile's escape character."""
+
+    @property
+    def text(self) -> str:
+        """The instruction on one line, without ONBUILD and here-documents."""
+        return f"{self.keyword} {self.rest}".rstrip()
+
+    @property
+    def flags(self) -> Sequence[str]:
+        return _split_flags(self.rest)[0]
+
+    @property
+    def arguments(self) -> str:
+        """The text after the flags."""
+        return _split_flags(self.rest)[1]
+
+    @property
+    def words(self) -> Sequence[str]:
+        """The arguments, split at spaces that are neither quoted nor escaped. The quotes stay."""
+        return _words(self.arguments, self.escape)
+
+
+def instructions(text: str) -> Iterator[Instruction]:
+    """Yield a Dockerfile's instructions. Raises Invalid for an unknown one and for an unterminated here-document."""
+    lines = enumerate(_LINE.findall(text.removeprefix("\ufeff")), 1)
+    following = (line for _, line in lines)
+    escape, directives = "\\", True
+    for number, line in lines:
+        bare = line.strip()
+        if directives and (found := _ESCAPE.match(bare)):
+            escape = found[1]
+        directives = directives and _DIRECTIVE.match(bare) is not None
+        if not bare or bare.startswith("#") or not (joined := _joined(line, following, escape)).strip():
+            continue
+        start = _INSTRUCTION.match(joined)
+        keyword = start[2].upper() if start else joined.split()[0]
+        if start is None or keyword not in _KEYWORDS:
+            raise Invalid(f"dockerfile parse error on line {number}: unknown instruction: {keyword}")
+        rest = joined[start.end() :].strip()
+        words = _words(rest, "\\") if keyword in ("RUN", "COPY", "ADD") else ()
+        documents = [_document(found, following) for found in map(HEREDOC.match, words) if found]
+        yield Instruction(keyword, rest, documents, bool(start[1]), escape)
+
+
+def _joined(line: str, following: Iterator[str], escape: str) -> str:
+    """Join a line with its continuation lines, skipping comments and empty lines between them."""
+    parts: list[str] = []
+    while (line := line.rstrip()).endswith(escape):
+        parts.append(line[:-1])
+        line = next((each for each in following if each.strip() and not each.lstrip().startswith("#")), "")
+    return "".join((*parts, line))
+
+
+def _words(text: str, escape: str) -> list[str]:
+    e = re.escape(escape)
+    return re.findall(rf"""(?:[^\s"'{e}]|{e}.|"(?:[^"{e}]|{e}.)*"|'[^']*'|\S)+""", text)
+
+
+def _document(start: re.Match[str], lines: Iterator[str]) -> Document:
+    name = start[2] or start[3] or start[4]
+    text = ""
+    for line in lines:
+        line = line.lstrip("\t") if start[1] else line
+        if line.rstrip("\r\n") == name:
+            return Document(name, text, bool(start[4]))
+        text += line.replace("\r\n", "\n")
+    raise Invalid(f"the Dockerfile's here-document {name} has no end: add a line that contains only {name}")
+
+
+def _split_flags(rest: str) -> tuple[list[str], str]:
+    flags: list[str] = []
+    while found := re.match(r"\s*(--\S+)", rest):
+        flags.append(found[1])
+        rest = rest[found.end() :]
+    return flags, rest.strip()

@@ -1,0 +1,152 @@
+"""Every build of the corpus gives the image that BuildKit gave, or is refused with an error that names the reason."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import json
+import shutil
+import subprocess
+import tarfile
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cli.builds.context_archive import pack
+from node_agent.images.buildah import Images
+from node_agent.images.builder import Commit
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid
+from pyswarm.host.unpacking import unpack
+from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
+from tests.integration.image_lab import *  # noqa: F403  fixtures
+from tests.integration.image_lab import Lab
+from tests.integration.registry_front import serving
+
+pytestmark = pytest.mark.root
+
+
+@pytest.fixture(scope="module")
+def base_archive(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("builds") / "base.tar"
+
+
+async def _provide_base(lab: Lab, images: Images, archive: Path) -> None:
+    """Build the image `base` for the first test, and load it for the others."""
+    if await asyncio.to_thread(archive.exists):
+        await images.load(archive)
+    else:
+        await images.build(base_build(lab.directory / "base"), print)
+        await images.save(["base"], lab.directory / "base.tar")
+        shutil.move(lab.directory / "base.tar", archive)
+
+
+@pytest.mark.parametrize("title", CASES)
+async def test_the_image_is_buildkits(title: str, lab: Lab, images: Images, base_archive: Path) -> None:
+    case, recorded = CASES[title], iter(json.loads(RECORDED.read_text())[title])
+    await _provide_base(lab, images, base_archive)
+    differences: list[str] = []
+    for number, request in enumerate(builds(case, lab.directory / "case")):
+        sent = await asyncio.to_thread(_sent, request, lab.directory / f"received-{number}")
+        if request.tags != ("result",):
+            await images.build(sent, print)
+            continue
+        expected = next(recorded)
+        try:
+            await images.build(sent, print, own_context=True)
+        except Invalid as error:
+            if expected != FAILED and case.get("refused", "\0") not in str(error):
+                differences.append(f"build {number} failed: {error}")
+        else:
+            found = await _described(images, request)
+            differences += [
+                f"build {number}: {each}" for each in _differences(found, expected, case.get("differs", ()))
+            ]
+    assert not differences, "\n".join(differences)
+    assert next(recorded, None) is None, "the corpus has changed: run `make record-builds`"
+
+
+async def test_an_unchanged_build_gives_the_same_image_after_a_restart(
+    lab: Lab, images: Images, base_archive: Path
+) -> None:
+    await _provide_base(lab, images, base_archive)
+    parent, request, *_ = builds(CASES["inherited-volume"], lab.directory / "case")
+    await images.build(parent, print)
+    assert await images.build(request, print) == await Images(lab.paths).build(request, print)
+    assert sorted(image.names for image in await images.list()) == [
+        ("base:latest",),
+        ("parent:latest",),
+        ("result:latest",),
+    ]
+
+
+async def test_an_images_triggers_do_not_run_when_it_is_mounted(lab: Lab, images: Images) -> None:
+    text = "FROM scratch\nCOPY Dockerfile /\nONBUILD COPY /etc/os-release /copied\nONBUILD RUN false\n"
+    image_id = await images.build(
+        BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("a",)), print
+    )
+    root = await images.mount(await images.ensure("a", "never", ""))
+    assert [path.name for path in root.iterdir()] == ["Dockerfile"]
+    await images.release([image_id])
+    await images.prune(all_images=True)
+    assert (root / "Dockerfile").exists()
+    assert [(image.id, image.containers) for image in await images.list()] == [(image_id, 1)]
+    (upper := lab.directory / "upper").mkdir()
+    commit = Commit(upper=upper, mounted=(), container="c", instructions=("ONBUILD RUN true",))
+    committed = await images.inspect(await images.commit(image_id, commit))
+    assert committed["Config"]["OnBuild"] == ["COPY /etc/os-release /copied", "RUN false", "RUN true"]
+
+
+@pytest.mark.parametrize("path", ["context.tar", "Dockerfile", "repository.git#main:sub"])
+async def test_a_context_behind_a_url(path: str, lab: Lab, images: Images) -> None:
+    served = lab.directory / "served"
+    (served / "sub").mkdir(parents=True)
+    (served / "sub" / "Dockerfile").write_text("FROM scratch\nARG V=v1\nLABEL version=${V#v}\n")
+    script = (
+        "git init -qb main && git add sub && git -c user.name=a -c user.email=a@b commit -qm first && "
+        "git clone -q --bare . repository.git && git -C repository.git update-server-info && "
+        "cp sub/Dockerfile . && tar cf context.tar Dockerfile"
+    )
+    await asyncio.to_thread(subprocess.run, ["sh", "-c", script], cwd=served, check=True)
+    with serving(
+        ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=served))
+    ) as server:
+        image_id = await images.build(
+            BuildImage(context=f"http://127.0.0.1:{server.server_port}/{path}"), print
+        )
+    assert (await images.inspect(image_id))["Config"]["Labels"] == {"version": "1"}
+
+
+def _differences(
+    found: Mapping[str, Any], expected: Mapping[str, Any], known: Sequence[str]
+) -> Iterator[str]:
+    if expected == FAILED:
+        yield "BuildKit fails"
+        return
+    for part in ("config", "files"):
+        for name in sorted({*found[part], *expected[part]} - set(known)):
+            if found[part].get(name) != expected[part].get(name):
+                yield f"{name} is {found[part].get(name)}, with BuildKit {expected[part].get(name)}"
+
+
+def _sent(request: BuildImage, target: Path) -> BuildImage:
+    """Return the request with its context as the node receives it from the command line."""
+    target.mkdir()
+    with pack(Path(request.context), "") as file, tarfile.open(fileobj=file) as archive:
+        unpack(archive, target, modes=True)
+    return replace(request, context=str(target))
+
+
+async def _described(images: Images, request: BuildImage) -> Mapping[str, Any]:
+    root = await images.mount(await images.ensure("result", "never", ""))
+    data = io.BytesIO()
+    with tarfile.open(fileobj=data, mode="w") as archive:
+        archive.add(root, ".", filter=lambda member: None if member.name.startswith("./bin/") else member)
+    data.seek(0)
+    with tarfile.open(fileobj=data) as archive:
+        return describe(await images.inspect("result"), archive, request)

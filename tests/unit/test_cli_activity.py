@@ -1,0 +1,42 @@
+"""The progress display of builds and pulls."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pty
+import sys
+
+import pytest
+
+from cli.output.activity import Activity, activity
+from pyswarm.clock import SystemClock
+
+
+def test_the_current_step_its_last_line_and_the_time() -> None:
+    state = Activity("Building web")
+    for line in ("STEP 1/2: FROM a", "old", "[2/3] STEP 2/4: RUN make everything", "\x1b[31mcc\ta.c\x07", ""):
+        state.see(line)
+    assert state.lines(75.9, 30) == ["Building web (1:15)", "  stage 2/3, step 2/4: RUN ma…", "  cc a.c"]
+    state.see("STEP 3/4: USER app")
+    assert state.lines(0, 80)[1:] == ["  step 3/4: USER app"]
+
+
+async def test_a_log_gets_one_line_per_step(capsys: pytest.CaptureFixture[str]) -> None:
+    async with activity("Building web", SystemClock()) as show:
+        for line in ("STEP 1/2: FROM a", "output", "STEP 2/2: RUN b"):
+            show(line)
+    assert capsys.readouterr().err == "  step 1/2: FROM a\n  step 2/2: RUN b\n"
+
+
+async def test_a_terminal_is_redrawn_while_a_step_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+    screen, device = pty.openpty()
+    monkeypatch.setenv("TERM", "xterm")
+    with open(device, "w") as terminal, open(screen, "rb", buffering=0), monkeypatch.context() as patch:
+        patch.setattr(sys, "stderr", terminal)
+        drawn = b""
+        async with activity("Building web", SystemClock()) as show:
+            show("STEP 1/1: RUN sleep 9")
+            while drawn.count(b"step 1/1: RUN sleep 9") < 2:
+                drawn += await asyncio.to_thread(os.read, screen, 4096)
+    assert b"Building web (0:" in drawn
