@@ -6,7 +6,7 @@ import base64
 import json
 import os
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
@@ -71,6 +71,8 @@ def _call(helper: str, verb: str, stdin: str) -> str:
         raise Invalid(
             f"the credential helper {program}, configured in {config_path()}, is not installed"
         ) from None
+    except OSError as error:
+        raise Invalid(f"cannot run {program}: {error.strerror}") from None
     except subprocess.TimeoutExpired:
         raise Invalid(f"{program} {verb} did not respond within {HELPER_TIMEOUT:.0f} s") from None
     if done.returncode:
@@ -90,6 +92,8 @@ def find(server: str) -> Login:
             answer = json.loads(_call(helper, "get", name))
         except NotFound:
             return Login()
+        except ValueError:
+            raise Invalid(f"docker-credential-{helper} get did not print a login as JSON") from None
         if answer.get("Username") == "<token>":
             return Login(token=answer.get("Secret", ""))
         return Login(username=answer.get("Username", ""), password=answer.get("Secret", ""))
@@ -146,11 +150,18 @@ def erase(server: str) -> bool:
     return True
 
 
-def registry_auths() -> dict[str, str]:
-    """Return the X-Registry-Auth value for every registry with a login, since a build may need any of them."""
+def registry_auths(warn: Callable[[str], None]) -> dict[str, str]:
+    """Return X-Registry-Auth for every registry that has a login, since a build may need any of them.
+
+    A login that cannot be read is skipped with a warning: most builds do not need it."""
     config = _read()
     servers = dict.fromkeys(key(each) for name in ("auths", "credHelpers") for each in config.get(name) or {})
-    found = {server: _header(server) for server in servers}
+    found: dict[str, str] = {}
+    for server in servers:
+        try:
+            found[server] = _header(server)
+        except Invalid as error:
+            warn(f"warning: building without the login for {server}: {error}")
     return {server: header for server, header in found.items() if header}
 
 

@@ -382,7 +382,8 @@ def _comparable(spec: ServiceSpec, names: Mapping[str, str]) -> ServiceSpec:
     spec = with_container(spec, secrets=_by_name(container.secrets), configs=_by_name(container.configs))
     named = (replace(each, target=names.get(each.target, each.target)) for each in spec.task.networks)
     networks = tuple(sorted(named, key=lambda attachment: attachment.target))
-    return replace(spec, task=replace(spec.task, networks=networks, registry_auth=""))
+    placement = replace(spec.task.placement, image_platforms=())
+    return replace(spec, task=replace(spec.task, networks=networks, placement=placement, registry_auth=""))
 
 
 def _by_name(references: Sequence[FileReference]) -> tuple[FileReference, ...]:

@@ -66,6 +66,7 @@ from pyswarm.host.limits import (
 )
 from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
 from pyswarm.host.spans import timed, write_on_signal
+from pyswarm.images.access import RegistryAccess
 from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate
 from pyswarm.specs import NodeSpec
 from pyswarm.status import docker_socket
@@ -138,7 +139,13 @@ class Agent:
             description=self._description,
             data_path_addr=config.data_path_addr,
         )
-        self._images = Images(self._paths, insecure_registries=config.insecure_registries, clock=self._clock)
+        access = RegistryAccess(
+            insecure=config.insecure_registries,
+            mirrors=config.registry_mirrors,
+            proxy=config.http_proxy,
+            no_proxy=config.no_proxy,
+        )
+        self._images = Images(self._paths, access=access, clock=self._clock)
         self._storage = Storage(self._paths, node, self._clock)
         self._network = NetworkManager(
             self._paths,

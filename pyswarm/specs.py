@@ -318,6 +318,8 @@ class Placement(Message):
     platforms: tuple[Platform, ...] = ()
     strategy: str = ""
     """"" or "spread", or "binpack"."""
+    image_platforms: tuple[Platform, ...] = ()
+    """The platforms that can run the image, set by the manager when it pins the image. `platforms` overrides them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
 from cli import credentials
+from cli.app import warn
 from cli.builds import context_archive
 from pyswarm.api.node_commands import BuildImage, Identified
 from pyswarm.errors import Invalid
@@ -30,7 +31,7 @@ async def build_on(client: Client, asked: BuildImage, node: str, say: node_clien
     places = {name: f"{PACKED}/{n}" if travelling else str(folders[name]) for n, name in enumerate(folders)}
     asked = replace(
         asked,
-        auths=credentials.registry_auths(),
+        auths=credentials.registry_auths(warn),
         ssh=tuple(map(_agent, asked.ssh)),
         additional_contexts={**contexts, **places},
     )

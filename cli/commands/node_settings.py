@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 PORTS: Mapping[str, int] = {"metrics_addr": 9323, "docker_addr": 2376}
 _LISTS: Mapping[str, str] = {
     "insecure_registry": "insecure_registries",
+    "registry_mirror": "registry_mirrors",
+    "no_proxy": "no_proxy",
     "generic_resource": "generic_resources",
     "engine_label": "engine_labels",
 }
@@ -29,6 +31,9 @@ _TITLES: Mapping[str, str] = {
     "metrics_addr": "Metrics Address",
     "docker_addr": "Docker Address",
     "insecure_registries": "Insecure Registries",
+    "registry_mirrors": "Registry Mirrors",
+    "http_proxy": "HTTP Proxy",
+    "no_proxy": "No Proxy",
     "generic_resources": "Generic Resources",
     "log_format": "Log Format",
 }
@@ -47,6 +52,16 @@ options = option_set(
     click.option(
         "--insecure-registry-rm", multiple=True, metavar="HOST", help="Require TLS for a registry again."
     ),
+    click.option("--registry-mirror-add", multiple=True, metavar="URL", help="Add a mirror of Docker Hub."),
+    click.option("--registry-mirror-rm", multiple=True, metavar="URL", help="Remove a mirror of Docker Hub."),
+    click.option("--http-proxy", metavar="URL|none", help="Use this proxy for registries and builds."),
+    click.option(
+        "--no-proxy-add",
+        multiple=True,
+        metavar="HOST",
+        help="Contact a host, domain or network without the proxy.",
+    ),
+    click.option("--no-proxy-rm", multiple=True, metavar="HOST", help="Use the proxy for a host again."),
     click.option("--generic-resource-add", multiple=True, metavar="KIND=VALUE", help="Add a resource."),
     click.option("--generic-resource-rm", multiple=True, metavar="KIND", help="Remove a resource."),
     click.option("--engine-label-add", multiple=True, metavar="KEY=VALUE", help="Add an engine label."),
@@ -62,10 +77,12 @@ def changes(given: Mapping[str, Any], present: Mapping[str, Any]) -> Mapping[str
     for name, port in PORTS.items():
         if (address := given[name]) is not None:
             found[name] = "" if address == "none" else address if ":" in address else f"{address}:{port}"
+    if (proxy := given["http_proxy"]) is not None:
+        found["http_proxy"] = "" if proxy == "none" else proxy
     for flag, name in _LISTS.items():
         added, removed = given[f"{flag}_add"], given[f"{flag}_rm"]
         if added or removed:
-            found[name] = _changed(present[name], added, removed, flag)
+            found[name] = _changed(present.get(name, ()), added, removed, flag)
     return found
 
 
@@ -117,7 +134,7 @@ async def text(client: Client, node: Node) -> str:
         present = await ask(client, ChangeSettings(), node=node.id)
     except PyswarmError:  # the node runs an older version
         return ""
-    shown = {_TITLES[name]: present[name] for name in _TITLES if present[name]}
+    shown = {_TITLES[name]: present[name] for name in _TITLES if present.get(name)}
     lines = (
         f" {title}:\t{value if isinstance(value, str) else ', '.join(value)}\n"
         for title, value in shown.items()

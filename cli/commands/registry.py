@@ -7,10 +7,10 @@ import sys
 import click
 
 from cli import credentials
-from cli.app import warn
+from cli.app import current_app, warn
 from cli.lazy import GoCommand
-from pyswarm.errors import Invalid
-from pyswarm.images.registries import check, key
+from pyswarm.errors import Invalid, PermissionDenied, PyswarmError, Unavailable
+from pyswarm.images.registries import check, domain, key
 
 
 @click.command(cls=GoCommand)
@@ -38,10 +38,28 @@ def login(server: str, username: str, password: str, password_stdin: bool) -> No
         username = click.prompt("Username", default=known.username or None)
     if not password:
         password = click.prompt("Password", hide_input=True)
-    check(server, username, password)
+    _check(server, username, password)
     if not credentials.store(server, credentials.Login(username=username, password=password)):
         warn(f"WARNING! Your credentials are stored unencrypted in '{credentials.config_path()}'.")
     click.echo("Login Succeeded")
+
+
+def _check(server: str, username: str, password: str) -> None:
+    """Check a login from this machine. If that cannot reach the registry, ask the node, which may have a proxy or
+    allow the registry without TLS."""
+    from pyswarm.api.node_commands import CheckLogin
+    from pyswarm.remote.node_client import ask
+
+    try:
+        check(server, username, password)
+    except Unavailable as unreachable:
+        request = CheckLogin(server=domain(key(server)), username=username, password=password)
+        try:
+            current_app().run(lambda client: ask(client, request))
+        except PermissionDenied as refusal:
+            raise PermissionDenied(f"{refusal}; from this machine: {unreachable}") from None
+        except PyswarmError:
+            raise unreachable from None
 
 
 @click.command(cls=GoCommand)

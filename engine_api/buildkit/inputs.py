@@ -115,10 +115,9 @@ async def _private(
     auths: dict[str, str] = {}
     for registry in request.registries(dockerfile, arguments):
         user, password = await session.login(registry)
-        if user:
-            auths[HUB if registry == HUB_DOMAIN else registry] = header(
-                {"username": user, "password": password}
-            )
+        if user or password:  # a secret without a user name is an identity token
+            login = {"username": user, "password": password} if user else {"identitytoken": password}
+            auths[HUB if registry == HUB_DOMAIN else registry] = header(login)
     found = {name: await session.secret(name) for name in secrets(dockerfile)}
     given = (build_secret(name, data) for name, data in found.items() if data is not None)
     return auths, tuple(given)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TypeVar, cast
 
@@ -12,11 +13,12 @@ from manager.control.desired import with_login
 from manager.controller import Controller
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
-from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, ResolveImage
+from pyswarm.api.node_commands import Answer, InspectImage, NodeRequest, Resolved, ResolveImage
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
 from pyswarm.objects import Node, Service, TaskState
-from pyswarm.specs import ServiceSpec, with_container
+from pyswarm.specs import Platform, ServiceSpec, with_container
 from pyswarm.transport.rpc import Peer
+from pyswarm.validation.constraints import normal_architecture
 
 RESOLVE_TIMEOUT = 30.0
 """The timeout in seconds for pinning one image to its digest."""
@@ -44,18 +46,20 @@ class Images:
     async def pinned(
         self, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
     ) -> tuple[list[ServiceSpec], list[str]]:
-        """Return the specs with their images pinned to digests, and a warning for each image that could not be
-        resolved. With `keep`, such a service keeps its current digest if its image name is unchanged. Raises Invalid if
-        a missing image would replace a running one."""
-        if resolve == "never":
-            return list(specs), []
+        """Return the specs with their images pinned to digests and with the images' platforms, and warnings.
+
+        With `keep`, a service whose image name is unchanged keeps its digest if the name cannot be resolved. Raises
+        Invalid if a missing image would replace a running one, or if no node has an image's platform."""
         services = await self._controller.read(lambda view: _services(view, specs))
+        if resolve == "never":
+            return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
         specs = [with_login(spec, services.get(spec.name)) for spec in specs]
         former = {spec.name: _former_pin(spec, services.get(spec.name)) for spec in specs}
         wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, former[spec.name])}
-        answers = await self._digests(sorted(wanted))
-        pins = {key: answer for key, answer in answers.items() if isinstance(answer, str)}
-        failures = {key: answer for key, answer in answers.items() if isinstance(answer, PyswarmError)}
+        explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
+        answers = await self._resolve_all(sorted(wanted | explicit))
+        found = {key: answer for key, answer in answers.items() if not isinstance(answer, PyswarmError)}
+        failures = {key: error for key in sorted(wanted) if isinstance(error := answers[key], PyswarmError)}
         stays = former if keep or resolve == "changed" else {}
         await self._refuse_missing([spec for spec in specs if not stays.get(spec.name)], failures)
         warnings = [
@@ -63,7 +67,16 @@ class Images:
             f"digest, and for the others each node will use its local image or pull one ({answer})"
             for (image, _), answer in failures.items()
         ]
-        return [_with_pin(spec, pins.get(_key(spec)) or stays.get(spec.name, "")) for spec in specs], warnings
+        warnings += filter(None, (answer.get("warning") for answer in found.values()))
+        results: list[ServiceSpec] = []
+        for spec in specs:
+            answer = found.get(_key(spec))
+            pin = answer["pinned"] if answer and _key(spec) in wanted else stays.get(spec.name, "")
+            platforms = answer.get("platforms", ()) if answer else ()
+            results.append(_with_platforms(_with_pin(spec, pin), services.get(spec.name), platforms))
+        changed = [spec for spec in results if _has_new_digest(spec, services.get(spec.name))]
+        await self._controller.read(lambda view: _refuse_foreign(changed, view.nodes()))
+        return results, warnings
 
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
@@ -98,22 +111,19 @@ class Images:
         )
         return any(not isinstance(answer, PyswarmError) for each in answers for answer in each)
 
-    async def _digests(self, keys: Sequence[Key]) -> Mapping[Key, str | PyswarmError]:
-        answers = await _some_at_a_time(partial(self._digest, *key) for key in keys)
+    async def _resolve_all(self, keys: Sequence[Key]) -> Mapping[Key, Resolved | PyswarmError]:
+        answers = await _some_at_a_time(partial(self._resolve, *key) for key in keys)
         return dict(zip(keys, answers, strict=True))
 
-    async def _digest(self, image: str, auth: str) -> str | PyswarmError:
-        """Return `name:tag@sha256:...` for the image most recently tagged with that name on a manager, or else as the
-        leader's node resolves it in the registry."""
+    async def _resolve(self, image: str, auth: str) -> Resolved | PyswarmError:
+        """Find the image that last got this name on a manager's node, or else ask the registry from the leader's."""
         if builds := await self._builds(image):
-            return max(builds)[1]
-        answer = await self._asked("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
-        return answer if isinstance(answer, PyswarmError) else answer["pinned"]
+            return max(builds, key=lambda build: (build["created"], build["pinned"]))
+        return await self._asked("", ResolveImage(reference=image, auth=auth), RESOLVE_TIMEOUT)
 
-    async def _builds(self, image: str) -> list[tuple[float, str]]:
-        """Return (time tagged, pinned name) from each manager's node that has the image. Users build on the manager
-        that they are connected to, which need not be the leader. With a single manager, the normal lookup covers
-        this."""
+    async def _builds(self, image: str) -> list[Resolved]:
+        """Ask each manager's node for a built image of this name, since users build on whichever manager they are
+        connected to. With one manager, the leader's own lookup covers this."""
 
         def managers(view: View) -> list[str]:
             return [id for id in _ready(view) if (node := view.get(Node, id)) and node.manager_status]
@@ -123,11 +133,7 @@ class Images:
             return []
         question = ResolveImage(reference=image, built=True)
         answers = await self._gathered([(node, question) for node in nodes], BUILT_TIMEOUT)
-        return [
-            (answer["created"], answer["pinned"])
-            for answer in answers
-            if not isinstance(answer, PyswarmError)
-        ]
+        return [answer for answer in answers if not isinstance(answer, PyswarmError)]
 
     async def _gathered(
         self, questions: Sequence[tuple[str, NodeRequest[Answer]]], seconds: float
@@ -203,3 +209,40 @@ def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:
     if not image:
         return spec
     return with_container(spec, image=image)
+
+
+def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:
+    image = spec.task.container.image
+    return "@" in image and (service is None or service.spec.task.container.image != image)
+
+
+def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[str]) -> ServiceSpec:
+    """Return the spec with its image's platforms. While the image stays the same, so do the service's platforms."""
+    if service is not None and service.spec.task.container.image == spec.task.container.image:
+        platforms = service.spec.task.placement.image_platforms
+    else:
+        pairs = (name.partition("/") for name in names)
+        platforms = tuple(Platform(os=system, architecture=architecture) for system, _, architecture in pairs)
+    placement = replace(spec.task.placement, image_platforms=platforms)
+    return replace(spec, task=replace(spec.task, placement=placement))
+
+
+def _refuse_foreign(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:
+    """Raise Invalid if no node can run a service's image. A node that has not described itself yet might."""
+    described = [node.description.platform for node in nodes]
+    if not described or not all(each.architecture for each in described):
+        return
+    have = sorted({f"{each.os}/{normal_architecture(each.architecture)}" for each in described})
+    problems: list[str] = []
+    for spec in specs:
+        needs = [f"{each.os}/{each.architecture}" for each in spec.task.placement.image_platforms]
+        if needs and not spec.task.placement.platforms and not set(needs) & set(have):
+            image = spec.task.container.image.partition("@")[0]
+            problems.append(f"service {spec.name}: image {image} is for {', '.join(needs)}")
+    if problems:
+        raise Invalid(
+            "\n".join(problems)
+            + f"\nNothing was changed, because the cluster's nodes are {', '.join(have)}. Build the "
+            "image for that platform. To run it under emulation, skip this check with --no-resolve-image or "
+            "--resolve-image never"
+        )

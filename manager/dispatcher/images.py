@@ -15,7 +15,7 @@ from manager.state import View
 from pyswarm.api import Demand, ImagePiece
 from pyswarm.api.node_commands import CopyImage
 from pyswarm.errors import NotFound, PermissionDenied, PyswarmError, Unavailable
-from pyswarm.objects import Task, TaskState
+from pyswarm.objects import Node, Task, TaskState
 
 RELAYS = 8
 """The most concurrent transfers through this manager. Further transfers wait."""
@@ -95,7 +95,14 @@ def holders(view: View, reference: str, node_id: str) -> list[str]:
         *(node.id for node in managers[1:]),
     ]
     able = [id for id in dict.fromkeys(order) if id != node_id and view.is_ready(id)]
+    # The digest of an index stands for another image on each architecture. But a node may have built one for another.
+    able.sort(key=lambda id: _architecture(view, id) != _architecture(view, node_id))
     return able[:MOST_ASKED]
+
+
+def _architecture(view: View, node_id: str) -> str:
+    node = view.get(Node, node_id)
+    return node.description.platform.architecture if node is not None else ""
 
 
 def _coming(view: View, node_id: str) -> list[Task]:

@@ -113,9 +113,8 @@ def _static(task: Task, view: View) -> Static:
         constraints = parse_all(task.spec.placement.constraints)
     except Invalid as error:
         invalid = str(error)
-    platforms = tuple(
-        (p.os.lower(), normal_architecture(p.architecture)) for p in task.spec.placement.platforms
-    )
+    wanted = task.spec.placement.platforms or task.spec.placement.image_platforms
+    platforms = tuple((p.os.lower(), normal_architecture(p.architecture)) for p in wanted)
     container = task.spec.container
     return Static(
         constraints,

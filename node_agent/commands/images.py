@@ -16,6 +16,7 @@ from node_agent.images.buildah import Images
 from node_agent.images.builder import ImageMetadata
 from node_agent.images.listing import ImageSummary
 from node_agent.images.remote_context import download, unpack_context
+from node_agent.images.lookup import Pin
 from node_agent.images.transfer import CHUNK
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound
@@ -101,11 +102,18 @@ class ImageCommands:
             found = self._images.built_here(reference)
             if found is None:
                 raise NotFound(f"no image {reference} was built on this node")
-            digest, created = found
+            pin, created = Pin(found[0]), found[1]
         else:
-            digest, created = await self._images.resolve(reference, asked.auth), 0.0
-        named = tagged(reference.partition("@")[0])
-        return {"pinned": f"{named}@{digest}", "digest": digest, "created": created}
+            pin, created = await self._images.pin(reference, asked.auth), 0.0
+        pinned = f"{tagged(reference.partition('@')[0])}@{pin.digest}"
+        platforms = list(await self._images.platforms(pinned, asked.auth))
+        return {
+            "pinned": pinned,
+            "digest": pin.digest,
+            "created": created,
+            "platforms": platforms,
+            "warning": pin.warning,
+        }
 
     async def _describe(self, asked: ask.DescribeImage, exchange: Exchange) -> ask.Struct:
         return await self._images.described(asked.reference, asked.auth)

@@ -8,22 +8,25 @@ import os
 import signal
 import socket
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Any
 
 from node_agent.description import generic_resource
 from pyswarm.errors import Conflict, Invalid
 from pyswarm.host import nodeconfig, supervisor
 from pyswarm.host.nodeconfig import NodeConfig
+from pyswarm.images.access import check_mirror, check_proxy, without_password
 
 LISTENERS = ("metrics_addr", "docker_addr")
 """Of the manager."""
-LISTS = ("insecure_registries", "generic_resources")
+LISTS = ("insecure_registries", "registry_mirrors", "no_proxy", "generic_resources")
 _PAUSE = 0.5
 """Seconds from the answer to the restart."""
 
 
 def shown(config: NodeConfig) -> Mapping[str, Any]:
-    return {name: getattr(config, name) for name in (*LISTENERS, *LISTS, "engine_labels", "log_format")}
+    settings = {name: getattr(config, name) for name in (*LISTENERS, *LISTS, "engine_labels", "log_format")}
+    return {**settings, "http_proxy": without_password(config.http_proxy)}
 
 
 class Settings:
@@ -47,7 +50,7 @@ class Settings:
             manager = any(name in (*LISTENERS, "log_format") for name in new)
             agent = any(name not in LISTENERS for name in new)
             asyncio.get_running_loop().call_later(_PAUSE, self._restart, manager, agent)
-        return {**shown(config), **new}
+        return shown(replace(config, **new))
 
     def _restart(self, manager: bool, agent: bool) -> None:
         """Whoever ends is started again by the supervisor, or by systemd."""
@@ -62,7 +65,7 @@ def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
     """The changes in the types of the settings. Raises Invalid. Pure."""
     found: dict[str, Any] = {}
     for name, value in changes.items():
-        if name in LISTENERS and isinstance(value, str):
+        if name in (*LISTENERS, "http_proxy") and isinstance(value, str):
             found[name] = value
         elif name in LISTS and isinstance(value, list):
             found[name] = tuple(map(str, value))
@@ -74,6 +77,10 @@ def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
             raise Invalid(f"a node has no setting {name!r} that could become {value!r}")
     for text in found.get("generic_resources", ()):
         generic_resource(text)
+    for url in found.get("registry_mirrors", ()):
+        check_mirror(url)
+    if found.get("http_proxy"):
+        check_proxy(found["http_proxy"])
     return found
 
 

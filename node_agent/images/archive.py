@@ -22,9 +22,9 @@ from pathlib import Path
 from typing import Any, cast
 
 from node_agent.images.library import Library
+from node_agent.images.manifests import proven
 from node_agent.images.naming import meant
 from node_agent.images.store import MANIFEST_LIMIT, StoredImage
-from node_agent.images.transfer import proven
 from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar, parse
 

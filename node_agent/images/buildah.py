@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import Sequence
 from contextlib import suppress
 
 from node_agent.images.archive import Archives
@@ -25,20 +24,22 @@ from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from pyswarm.clock import Clock, SystemClock
 from pyswarm.errors import PyswarmError
+from pyswarm.images.access import RegistryAccess
 
 
 class Images:
     """All that can be done with the images here, each in a room of its own; among it what `ImagePort` asks for."""
 
     def __init__(
-        self, paths: Paths, *, insecure_registries: Sequence[str] = (), clock: Clock | None = None
+        self, paths: Paths, *, access: RegistryAccess | None = None, clock: Clock | None = None
     ) -> None:
-        library = self._library = Library(paths, insecure_registries, clock or SystemClock())
+        library = self._library = Library(paths, access or RegistryAccess(), clock or SystemClock())
         self._holders, self._pulls = Holders(library), Pulls(library)
         self.ensure, self.pull = self._pulls.ensure, self._pulls.pull
         self.mount, self.release = self._holders.mount, self._holders.release
         lookups = Lookups(library)
         self.resolve, self.described, self.built_here = lookups.resolve, lookups.described, lookups.built_here
+        self.pin, self.platforms = lookups.pin, lookups.platforms
         self.search, self.tags, self.check_login = lookups.search, lookups.tags, lookups.check_login
         listing = Listing(library, self._holders)
         self.list, self.inspect, self.history = listing.list, listing.inspect, listing.history

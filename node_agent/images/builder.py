@@ -81,7 +81,7 @@ class Builder:
         self._store = library.store
         self._names = library.names
         self._private = library.auth_dir
-        self._insecure = library.insecure
+        self._insecure = library.access.insecure
 
     async def build(self, request: BuildImage, progress: Progress, *, own_context: bool = False) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.

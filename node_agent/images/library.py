@@ -13,16 +13,17 @@ from node_agent.images.store import ImageStore, StoredImage
 from node_agent.interfaces import Paths
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import Reference, insecure, parse
 
 
 class Library:
     """What pulling, pushing, listing and cleaning share."""
 
-    def __init__(self, paths: Paths, insecure_registries: Sequence[str], clock: Clock) -> None:
-        self.buildah = Buildah(paths, insecure_registries)
+    def __init__(self, paths: Paths, access: RegistryAccess, clock: Clock) -> None:
+        self.buildah = Buildah(paths, access)
         self.auth_dir = paths.run / "auth"
-        self.insecure = tuple(insecure_registries)
+        self.access = access
         self.clock = clock
         self.store = ImageStore(self.buildah.root, self.buildah.conf / "manifests")
         self.names = Names(self.buildah, self.store, clock, self.buildah.conf / "named.json")
@@ -36,10 +37,10 @@ class Library:
         return image
 
     def registry(self, reference: Reference, credentials: Credentials) -> Registry:
-        return Registry(reference.registry_host, credentials, insecure_registries=self.insecure)
+        return Registry(reference.registry_host, credentials, access=self.access)
 
     def tls(self, domain: str) -> Sequence[str]:
-        return ("--tls-verify=false",) if insecure(domain, self.insecure) else ()
+        return ("--tls-verify=false",) if insecure(domain, self.access.insecure) else ()
 
     def disk_use(self, ids: Collection[str] | None = None) -> int:
         """Bytes of all layers, or of those that the images with these ids have."""

@@ -1,67 +1,106 @@
-"""What a name means: the digest in its registry, or of what was built here; and what registries tell."""
+"""Look up image names: their digests and platforms in a registry or in this node's store, tags, and search."""
 
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from node_agent.images.auth import Credentials, decode_header
 from node_agent.images.library import Library
+from node_agent.images.manifests import is_from_registry, members_of
 from node_agent.images.naming import made_here
+from node_agent.images.platforms import known_platforms, node_platforms
 from node_agent.images.registry import MANIFEST_TYPES, Manifest, Registry
 from pyswarm.errors import PyswarmError
-from pyswarm.images.references import HUB_INDEX, parse
+from pyswarm.images.references import HUB_INDEX, Reference, parse
+
+_PLATFORMS_CACHED = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class Pin:
+    digest: str
+    warning: str = ""
+    """Set if the registry could not be asked, so that the digest is that of an earlier pull or push."""
 
 
 class Lookups:
     def __init__(self, library: Library) -> None:
         self._library = library
+        self._platforms: dict[str, Sequence[str]] = {}
+        """By digest. Docker Hub counts each download of a manifest against its rate limit."""
 
     async def resolve(self, reference: str, auth: str = "") -> str:
-        """The digest to pin a reference to: the registry's; for an image that only exists here, its own.
-        NotFound, PermissionDenied or Unavailable with the registry's reason when neither has it."""
+        """Return the digest of `pin`."""
+        return (await self.pin(reference, auth)).digest
+
+    async def pin(self, reference: str, auth: str = "") -> Pin:
+        """Return the digest of a reference: the registry's, or else that of this node's image with that name.
+
+        If neither has it, raises NotFound, PermissionDenied or Unavailable with the registry's reason."""
         wanted = parse(reference)
         if wanted.digest:
-            return wanted.digest
-        built = self._library.store.find(reference)
-        if built is not None and self.built_here(reference):
-            return self._library.origins.digest(built, wanted)
-        credentials = decode_header(auth)
+            return Pin(wanted.digest)
+        local = self._library.store.find(reference)
+        if local is not None and self.built_here(reference):
+            return Pin(self._library.origins.digest(local, wanted))
         try:
-            return await asyncio.to_thread(self._library.registry(wanted, credentials).digest, wanted)
-        except PyswarmError:
-            if built is not None:
-                return self._library.origins.digest(built, wanted)
-            raise
+            return Pin(
+                await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).digest, wanted)
+            )
+        except PyswarmError as error:
+            if local is None:
+                raise
+            digest = self._library.origins.digest(local, wanted)
+            if not is_from_registry(self._library.store.manifests(local).get(digest, b"")):
+                return Pin(digest)
+            return Pin(
+                digest, f"image {reference} may be out of date: the copy on the node is used, because {error}"
+            )
+
+    async def platforms(self, reference: str, auth: str = "") -> Sequence[str]:
+        """Return the platforms of the nodes that can run the image with this digest; none if they are unknown."""
+        wanted = parse(reference)
+        if wanted.digest not in self._platforms:
+            try:
+                manifest, platforms = await self._manifest(wanted, wanted.digest, auth)
+            except PyswarmError:
+                return ()
+            if len(self._platforms) >= _PLATFORMS_CACHED:
+                self._platforms.clear()
+            self._platforms[wanted.digest] = node_platforms(platforms, index=bool(members_of(manifest.data)))
+        return self._platforms[wanted.digest]
 
     async def described(self, reference: str, auth: str = "") -> Mapping[str, Any]:
-        """What is behind a name, as `resolve` finds it: Engine API's DistributionInspect."""
-        wanted, digest = parse(reference), await self.resolve(reference, auth)
-        image = self._library.store.find(digest)
-        if image is not None and made_here(image, wanted):
-            raw, data = (
-                self._library.store.raw_config(image),
-                self._library.store.manifests(image).get(digest, b"{}"),
-            )
-            platforms: Sequence[Mapping[str, str]] = [
-                {name: str(raw.get(name)) for name in ("architecture", "os")}
-            ]
-            manifest = Manifest(digest, str(json.loads(data).get("mediaType") or MANIFEST_TYPES[2]), data)
-        else:
-            registry, there = (
-                self._library.registry(wanted, decode_header(auth)),
-                parse(f"{wanted.repository}@{digest}"),
-            )
-            manifest = await asyncio.to_thread(registry.manifest, there)
-            platforms = await asyncio.to_thread(registry.platforms, there, manifest)
+        """Return the Engine API's DistributionInspect for the image that `resolve` finds."""
+        digest = await self.resolve(reference, auth)
+        manifest, platforms = await self._manifest(parse(reference), digest, auth)
         descriptor = {"mediaType": manifest.media_type, "digest": digest, "size": len(manifest.data)}
         return {"Descriptor": descriptor, "Platforms": list(platforms)}
 
+    async def _manifest(
+        self, wanted: Reference, digest: str, auth: str
+    ) -> tuple[Manifest, Sequence[Mapping[str, str]]]:
+        """Return the manifest or index with this digest and its platforms, from the store if it is there."""
+        store = self._library.store
+        image = store.find(digest)
+        if image is not None and (data := store.manifests(image).get(digest)):
+            default = MANIFEST_TYPES[0 if members_of(data) else 2]
+            media_type = str(Manifest(digest, "", data).document.get("mediaType") or default)
+            platforms = known_platforms(members_of(data).values() or [store.raw_config(image)])
+            return Manifest(digest, media_type, data), platforms
+        registry, there = (
+            self._library.registry(wanted, decode_header(auth)),
+            parse(f"{wanted.repository}@{digest}"),
+        )
+        manifest = await asyncio.to_thread(registry.manifest, there)
+        return manifest, await asyncio.to_thread(registry.platforms, there, manifest)
+
     def built_here(self, reference: str) -> tuple[str, float] | None:
-        """Digest of an image that was made in the cluster, not pulled, and since when it has the name; None when this
-        node has none of that name."""
+        """Return the digest of an image that was built in the cluster, and since when it has this name. Returns None if
+        this node has no such image."""
         built, wanted = self._library.store.find(reference), parse(reference)
         if built is None or not made_here(
             built, wanted, self._library.store.manifests(built) if wanted.digest else None
@@ -72,21 +111,19 @@ class Lookups:
         return self._library.origins.digest(built, wanted), self._library.names.since(built, wanted.made_name)
 
     async def search(self, term: str, limit: int, auth: str = "") -> Sequence[Mapping[str, Any]]:
-        """Repositories of Docker Hub; those of another registry where the term begins with its name."""
+        """Search Docker Hub, or another registry if the term begins with its name."""
         host, slash, rest = term.partition("/")
         own = bool(slash) and ("." in host or ":" in host or host == "localhost")
-        registry = Registry(
-            host if own else HUB_INDEX, decode_header(auth), insecure_registries=self._library.insecure
-        )
+        registry = Registry(host if own else HUB_INDEX, decode_header(auth), access=self._library.access)
         return await asyncio.to_thread(registry.search, rest if own else term, limit)
 
     async def tags(self, repository: str, auth: str = "") -> Sequence[str]:
-        """All tags that the registry has in a repository. Raises as `Registry.published`."""
+        """Return all tags of a repository in its registry. Raises as `Registry.published`."""
         wanted = parse(repository)
         return await asyncio.to_thread(self._library.registry(wanted, decode_header(auth)).tags, wanted)
 
     async def check_login(self, server: str, username: str, password: str, identity_token: str = "") -> None:
-        """PermissionDenied unless the registry accepts this login."""
+        """Raise PermissionDenied unless the registry accepts this login."""
         reference = parse(f"{server}/x")
         registry = self._library.registry(reference, Credentials(username, password, identity_token))
         await asyncio.to_thread(registry.check_login)

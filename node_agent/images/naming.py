@@ -9,8 +9,9 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, cast
+from typing import cast
 
+from node_agent.images.manifests import is_from_registry
 from node_agent.images.program import Buildah
 from node_agent.images.store import ImageStore, StoredImage
 from pyswarm.clock import Clock
@@ -61,7 +62,7 @@ class Names:
         if wanted.tag and not any(map(self._store.named, wanted.local_names)):
             made = wanted.made_name
             # What a registry has is compressed, what a store keeps is not.
-            await self._tag(image_id, (_compressed(manifest) and other_spelling(made)) or made)
+            await self._tag(image_id, (is_from_registry(manifest) and other_spelling(made)) or made)
 
     async def _tag(self, image_id: str, name: str) -> None:
         image = self._store.named(name)
@@ -88,17 +89,9 @@ def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, byt
     """Whether the reference means the image as something that was made in the cluster, not had from a registry. A
     digest says so itself, with the image's manifests at hand."""
     if wanted.digest and manifests is not None:
-        return wanted.digest in manifests and not _compressed(manifests[wanted.digest])
+        return wanted.digest in manifests and not is_from_registry(manifests[wanted.digest])
     name = wanted.made_name
     return name.startswith("localhost/") and name in image.names
-
-
-def _compressed(manifest: bytes) -> bool:
-    document = cast("Mapping[str, Any]", json.loads(manifest))
-    layers = cast("Sequence[Mapping[str, Any]]", document.get("layers") or ())
-    return "manifests" in document or any(
-        str(each.get("mediaType")).endswith(("gzip", "zstd")) for each in layers
-    )
 
 
 def meant(image: StoredImage, reference: Reference) -> Sequence[str]:

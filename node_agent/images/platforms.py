@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import platform
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 from pyswarm.validation.constraints import normal_architecture
+
+_WIDER = {"386": "amd64", "arm": "arm64"}
 
 
 def node_architecture() -> str:
@@ -21,3 +25,24 @@ def normal_platform(text: str) -> str:
     if len(parts) == 1:
         parts = ["linux", node_architecture() if parts == ["linux"] else parts[0]]
     return "/".join((parts[0], normal_architecture(parts[1]), *parts[2:]))
+
+
+def known_platforms(described: Iterable[Mapping[str, Any]]) -> Sequence[Mapping[str, str]]:
+    """Return `os`, `architecture` and `variant` of image configurations or index entries, leaving out attestations."""
+    names = ("architecture", "os", "variant")
+    found = [{name: str(each[name]) for name in names if each.get(name)} for each in described]
+    return [each for each in found if each.get("os", "unknown") != "unknown"]
+
+
+def node_platforms(platforms: Iterable[Mapping[str, str]], *, index: bool) -> Sequence[str]:
+    """Return the platforms of the nodes that can run an image, as `os/architecture`. An empty result means any.
+
+    A 64-bit node runs a 32-bit image of its family, but never chooses one from an index."""
+    found: set[str] = set()
+    for each in platforms:
+        architecture = normal_architecture(each.get("architecture", ""))
+        if architecture in ("", "unknown"):
+            return ()
+        wider = architecture if index else _WIDER.get(architecture, architecture)
+        found |= {f"{each['os']}/{architecture}", f"{each['os']}/{wider}"}
+    return sorted(found)

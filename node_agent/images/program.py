@@ -10,12 +10,15 @@ import shutil
 import signal
 import tempfile
 import termios
+import urllib.parse
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from node_agent.interfaces import Paths
 from pyswarm.errors import Fatal, Invalid, MissingProgram, PyswarmError
+from pyswarm.images.access import RegistryAccess
+from pyswarm.images.references import insecure as is_insecure
 
 Progress = Callable[[str], None]
 """Gets each line that a long command prints."""
@@ -31,12 +34,12 @@ _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 class Buildah:
     """The program over one store."""
 
-    def __init__(self, paths: Paths, insecure_registries: Sequence[str]) -> None:
+    def __init__(self, paths: Paths, access: RegistryAccess) -> None:
         self.root = paths.state / "images"
         self.runroot = paths.run / "images"
         self.conf = paths.state / "images-conf"
         self.tmp = paths.state / "images-tmp"
-        self._insecure = tuple(insecure_registries)
+        self._access = access
         self._environment: dict[str, str] | None = None
 
     def prepare(self) -> dict[str, str]:
@@ -49,9 +52,10 @@ class Buildah:
         storage.write_text(
             f'[storage]\ndriver = "overlay"\ngraphroot = "{self.root}"\nrunroot = "{self.runroot}"\n'
         )
-        registries.write_text(_registries_conf(self._insecure))
+        registries.write_text(_registries_conf(self._access.insecure, self._access.mirrors))
         self._environment = {
             **os.environ,
+            **self._access.environment(),
             "CONTAINERS_STORAGE_CONF": str(storage),
             "CONTAINERS_REGISTRIES_CONF": str(registries),
             "TMPDIR": str(self.tmp),
@@ -70,7 +74,9 @@ class Buildah:
         """The environment of a command that speaks to these registries without verified TLS, too; its configuration
         is written into `directory`."""
         registries = directory / "registries.conf"
-        registries.write_text(_registries_conf((*self._insecure, *insecure_registries)))
+        registries.write_text(
+            _registries_conf((*self._access.insecure, *insecure_registries), self._access.mirrors)
+        )
         return {**self.prepare(), "CONTAINERS_REGISTRIES_CONF": str(registries)}
 
     def _argv(self, command: str, arguments: Sequence[str]) -> Sequence[str]:
@@ -251,9 +257,18 @@ def _failure(command: str, code: int, complaints: Sequence[str]) -> PyswarmError
     return Invalid(text or f"buildah {command} failed with exit code {code}")
 
 
-def _registries_conf(insecure_registries: Sequence[str]) -> str:
+def _registries_conf(insecure: Sequence[str], mirrors: Sequence[str]) -> str:
     lines = ['unqualified-search-registries = ["docker.io"]', 'short-name-mode = "permissive"']
-    for location in dict.fromkeys(insecure_registries):
-        if "/" not in location:
+    for location in dict.fromkeys(insecure):
+        if "/" not in location and location != "docker.io":
             lines += ["", "[[registry]]", f'location = "{location}"', "insecure = true"]
+    lines += [
+        "",
+        "[[registry]]",
+        'location = "docker.io"',
+        f"insecure = {str('docker.io' in insecure).lower()}",
+    ]
+    for url in map(urllib.parse.urlsplit, mirrors):
+        plain = url.scheme == "http" or is_insecure(url.netloc, insecure)
+        lines += ["[[registry.mirror]]", f'location = "{url.netloc}"', f"insecure = {str(plain).lower()}"]
     return "\n".join(lines) + "\n"

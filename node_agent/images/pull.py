@@ -5,21 +5,23 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-import ssl
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import cast
 
 from node_agent.images.auth import Credentials, auth_file, decode_header
 from node_agent.images.library import Library
+from node_agent.images.manifests import members_of, proven
+from node_agent.images.platforms import node_architecture
 from node_agent.images.program import Progress
 from node_agent.images.store import StoredImage
-from node_agent.images.transfer import Piece, proven, receive
+from node_agent.images.transfer import Piece, receive
 from node_agent.interfaces import ImageConfig
 from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError, Unavailable
-from pyswarm.images.references import Reference, parse
+from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _DAY = 86_400.0
@@ -34,7 +36,7 @@ class Pulled:
 
     id: str
     digest: str
-    """The registry's; "" if only buildah could ask it."""
+    """The digest in the registry."""
     newer: bool
     """Whether the name meant another image here before, or none."""
 
@@ -61,11 +63,11 @@ class Pulls:
             answer = self._answers.get(reference)
             if answer is not None and answer[0] == self._library.store.stamp():
                 return answer[1]
-        image = self._library.store.find(reference)
+        image = self._find(reference)
         if image is None and _from_nodes_first(reference, policy):
             with suppress(PyswarmError):
                 await self._fetch_once(reference)
-            image = self._library.store.find(reference)
+            image = self._find(reference)
         if self._wants_pull(reference, policy, image):
             await self._pull_or_fetch(reference, auth)
             image = self._library.store.find(reference)
@@ -74,6 +76,17 @@ class Pulls:
         config = self._library.store.config(image)
         self._answers[reference] = (self._library.store.stamp(), config)
         return config
+
+    def _find(self, reference: str) -> StoredImage | None:
+        """Look an image up in the store. The digest of an index stands only for its member for this node."""
+        image, digest = self._library.store.find(reference), reference.partition("@")[2]
+        if (
+            image is not None
+            and digest
+            and self._library.store.config(image).architecture != node_architecture()
+        ):
+            return None if members_of(self._library.store.manifests(image).get(digest, b"")) else image
+        return image
 
     def _wants_pull(self, reference: str, policy: str, image: StoredImage | None) -> bool:
         if policy in ("never", "build"):
@@ -95,7 +108,7 @@ class Pulls:
                 f"{reference} {auth}", lambda: self._pull(reference, decode_header(auth), None)
             )
         except Invalid as refusal:
-            if "@" not in reference or self._library.store.find(reference) is not None:
+            if "@" not in reference or self._find(reference) is not None:
                 raise
             try:
                 await self._fetch_once(reference)
@@ -117,24 +130,14 @@ class Pulls:
         """Bring an image up to what the registry has. Raises as `Registry.published`, before there is any progress."""
         wanted, before = parse(reference), self._library.store.find(reference)
         credentials = decode_header(auth)
-        digest = await self._published(wanted, credentials)
-        if platform or not digest or before is None or self._library.store.find(digest) != before:
+        digest = await asyncio.to_thread(self._library.registry(wanted, credentials).published, wanted)
+        if platform or before is None or self._library.store.find(digest) != before:
             await self._pull(reference, credentials, progress, platform, bars=bars)
         image = self._library.store.find(reference)
         if image is None:
             raise Invalid(absent(reference, "always"))
-        if digest:
-            self._library.origins.note(image.id, wanted.repository, digest)
+        self._library.origins.note(image.id, wanted.repository, digest)
         return Pulled(image.id, digest, before is None or before.id != image.id)
-
-    async def _published(self, wanted: Reference, credentials: Credentials) -> str:
-        """What the registry has; "" where only buildah has the certificate to trust it by."""
-        try:
-            return await asyncio.to_thread(self._library.registry(wanted, credentials).published, wanted)
-        except Unavailable as error:
-            if isinstance(getattr(error.__cause__, "reason", None), ssl.SSLError):
-                return ""
-            raise
 
     async def _pull(
         self,
@@ -171,7 +174,7 @@ class Pulls:
             raise Unavailable("this node is not connected to a manager")
         with self._library.buildah.scratch("fetch") as work:
             async with aclosing(self.fetch(reference)) as arriving:
-                manifests = await receive(arriving, work)
+                manifests = await receive(arriving, work, partial(_check_platform, wanted.digest))
             image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
         try:
             proofs = proven(wanted.digest, image_id, manifests)
@@ -194,6 +197,18 @@ class Pulls:
         fresh = self._pulled_file.with_suffix(".new")
         fresh.write_text(json.dumps(times))
         fresh.replace(self._pulled_file)
+
+
+def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:
+    """Raise Invalid if another node offers its own member of an index, and that is not for this node's architecture."""
+    members = members_of(manifests.get(digest, b""))
+    offered = {
+        str(platform.get("architecture", "")) for member, platform in members.items() if member in manifests
+    }
+    if offered - {""} and node_architecture() not in offered:
+        raise Invalid(
+            f"the other node has the image for {', '.join(sorted(offered))}, not for {node_architecture()}"
+        )
 
 
 def max_age(policy: str) -> float:

@@ -1,5 +1,5 @@
-"""The little of the registry API (OCI distribution specification) that buildah has no command for: which digest a
-tag has, which tags and platforms there are, and whether a login is accepted. Blocking; callers run it in a thread."""
+"""The parts of the registry API (OCI distribution specification) that buildah has no command for: a tag's digest, tags,
+platforms, search and checking a login. Blocking; callers run it in a thread."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ import re
 import urllib.error
 import urllib.parse
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any, cast
 
+from node_agent.images.manifests import config_of
+from node_agent.images.platforms import known_platforms
 from pyswarm.errors import Invalid, NotFound, PermissionDenied, Unavailable
-from pyswarm.images.references import HUB_INDEX, Reference, insecure, is_digest
+from pyswarm.images.access import RegistryAccess
+from pyswarm.images.references import HUB_HOST, HUB_INDEX, Reference, insecure, is_digest
 from pyswarm.images.registry_http import Answer, Credentials, RegistryHost
 
 MANIFEST_TYPES = (
@@ -24,14 +28,15 @@ MANIFEST_TYPES = (
     "application/vnd.docker.distribution.manifest.v2+json",
 )
 _NEXT = re.compile(r'<([^>]+)>;\s*rel="?next"?')
+_IMAGE_DATA = re.compile(r"/(manifests|blobs)/[^/]+\Z")
 MOST_PAGES = 1_000
-"""Of a list of tags or repositories."""
+"""The most pages that are read of a list of tags or repositories."""
 _UNKNOWN = {"description": "", "is_automated": False, "is_official": False, "star_count": 0}
 
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """A manifest, or an index of them for several platforms, as the registry sends it."""
+    """A manifest, or an index of manifests for several platforms, as the registry sent it."""
 
     digest: str
     media_type: str
@@ -39,72 +44,84 @@ class Manifest:
 
     @property
     def document(self) -> Mapping[str, Any]:
-        return cast("Mapping[str, Any]", json.loads(self.data))
+        """The parsed JSON. Raises Invalid for anything else, such as the error page of a proxy."""
+        with suppress(ValueError):
+            if isinstance(document := json.loads(self.data), dict):
+                return cast("Mapping[str, Any]", document)
+        raise Invalid(f"the registry's answer for {self.digest} is not an image manifest")
 
 
 class Registry:
-    """One registry host."""
+    """A client for one registry."""
 
     def __init__(
         self,
         host: str,
         credentials: Credentials,
         *,
-        insecure_registries: Sequence[str] = (),
+        access: RegistryAccess | None = None,
         timeout: float = 10.0,
     ) -> None:
+        access = access or RegistryAccess()
+
+        def connect(host: str, credentials: Credentials, *, plain: bool = False) -> RegistryHost:
+            unverified, local = plain or insecure(host, access.insecure), insecure(host, ())
+            return RegistryHost(
+                host, credentials, unverified=unverified, local=local, timeout=timeout, access=access
+            )
+
         self._host = host
-        self._requests = RegistryHost(
-            host,
-            credentials,
-            unverified=insecure(host, insecure_registries),
-            local=insecure(host, ()),
-            timeout=timeout,
-        )
+        self._requests = connect(host, credentials)
+        # A login for Docker Hub is not sent to its mirrors.
+        mirrors = map(urllib.parse.urlsplit, access.mirrors if host == HUB_HOST else ())
+        self._mirrors = [connect(url.netloc, Credentials(), plain=url.scheme == "http") for url in mirrors]
 
     def digest(self, reference: Reference) -> str:
-        """The digest of the manifest (or index) that the reference names; one that it carries is not asked for. Raises
-        as `published`."""
+        """Return the reference's own digest, or else the one that its tag has. Raises as `published`."""
         return reference.digest or self.published(reference)
 
     def published(self, reference: Reference) -> str:
-        """The digest of what the registry has by that tag or digest. NotFound when it has no such image,
-        PermissionDenied when it wants a login, Unavailable when it cannot be reached."""
+        """Return the digest of the manifest or index that the registry has under a tag or digest.
+
+        Raises NotFound if it has no such image, PermissionDenied if it demands a login, and Unavailable if it cannot
+        be reached."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
         try:
             headers, _ = self._ask("HEAD", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
-        except Invalid:  # some know no HEAD
+        except Invalid:  # some registries do not support HEAD
             headers = {}
         digest = headers.get("docker-content-digest", "")
         return digest if is_digest(digest) else self.manifest(reference).digest
 
     def manifest(self, reference: Reference) -> Manifest:
-        """What the reference names. Raises as `published`."""
+        """Fetch the manifest or index that a reference names. Raises as `published`."""
         path = f"/v2/{reference.path}/manifests/{reference.digest or reference.tag}"
         headers, data = self._ask("GET", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
         found = f"sha256:{hashlib.sha256(data).hexdigest()}"
         if reference.digest not in ("", found):
             raise Invalid(f"registry {self._host} sent another manifest than {reference.pull_name}")
+        if data.lstrip().startswith(b"<"):
+            raise Invalid(f"registry {self._host} sent a web page, not the manifest of {reference.pull_name}")
         return Manifest(found, headers.get("content-type", ""), data)
 
     def platforms(self, reference: Reference, manifest: Manifest) -> Sequence[Mapping[str, str]]:
-        """The platforms that an image is there for (`os`, `architecture`, `variant`)."""
+        """Return the platforms of an image (`os`, `architecture`, `variant`)."""
         document = manifest.document
         if "manifests" in document:
             described = [each.get("platform") or {} for each in document["manifests"]]
+        elif config := config_of(manifest.data):
+            _, data = self._ask("GET", f"/v2/{reference.path}/blobs/sha256:{config}", _pulling(reference), {})
+            described = [Manifest(config, "", data).document]
         else:
-            path = f"/v2/{reference.path}/blobs/{document['config']['digest']}"
-            described = [json.loads(self._ask("GET", path, _pulling(reference), {})[1])]
-        names = ("architecture", "os", "variant")
-        found = [{name: str(each[name]) for name in names if each.get(name)} for each in described]
-        return [each for each in found if each.get("os", "unknown") != "unknown"]
+            described = []
+        return known_platforms(described)
 
     def tags(self, reference: Reference) -> Sequence[str]:
-        """All tags of the reference's repository."""
+        """Return all tags of the reference's repository."""
         return list(self._listed(f"/v2/{reference.path}/tags/list", _pulling(reference), "tags"))
 
     def _listed(self, path: str, scope: str, key: str) -> Iterator[str]:
-        """The entries of a list that comes in pages."""
+        """Yield the entries of a paginated list."""
         for _ in range(MOST_PAGES):
             headers, data = self._ask("GET", path, scope, {})
             yield from (str(entry) for entry in json.loads(data).get(key) or ())
@@ -115,8 +132,8 @@ class Registry:
             path = path[path.index("/v2/") :]
 
     def search(self, term: str, limit: int) -> Sequence[Mapping[str, Any]]:
-        """Repositories with the term in their names, as the Engine API's search shows them. Docker Hub knows more of
-        them than their names."""
+        """Return the repositories with the term in their names, in the Engine API's format. Only Docker Hub adds
+        descriptions and stars."""
         if self._host == HUB_INDEX:
             query = urllib.parse.urlencode({"q": term, "n": limit})
             found = json.loads(self._ask("GET", f"/v1/search?{query}", "", {})[1])
@@ -126,10 +143,13 @@ class Registry:
         return [{**_UNKNOWN, "name": f"{self._host}/{name}"} for name in islice(matching, limit)]
 
     def check_login(self) -> None:
-        """PermissionDenied unless the registry accepts the credentials."""
+        """Raise PermissionDenied unless the registry accepts the credentials."""
         self._ask("GET", "/v2/", "", {})
 
     def _ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
+        for mirror in self._mirrors if _IMAGE_DATA.search(path) else ():
+            with suppress(urllib.error.HTTPError, Unavailable):
+                return mirror.ask(method, path, scope, headers)
         try:
             return self._requests.ask(method, path, scope, headers)
         except urllib.error.HTTPError as error:
@@ -144,18 +164,23 @@ class Registry:
             return PermissionDenied(
                 f"registry {self._host} refused access: {said} (`pyswarm login {self._host}`)"
             )
-        if error.code == 429 or error.code >= 500:
+        if error.code == 429:
+            return Unavailable(
+                f"registry {self._host} answered 429: {said} (its rate limit is reached: try later, log in, or use a "
+                "mirror)"
+            )
+        if error.code >= 500:
             return Unavailable(f"registry {self._host} answered {error.code}: {said}")
         return Invalid(f"registry {self._host} answered {error.code}: {said}")
 
 
 def _pulling(reference: Reference) -> str:
-    """What a token has to allow for reading the repository."""
+    """Return the token scope for reading the repository."""
     return f"repository:{reference.path}:pull"
 
 
 def _message(error: urllib.error.HTTPError) -> str:
-    """The registry's own words: `errors[].message` of its JSON body, else the HTTP reason."""
+    """Return the registry's error text: `errors[].message` of its JSON body, or else the HTTP reason."""
     try:
         body = cast("Mapping[str, Any]", json.loads(error.read(1 << 16)))
         words = [str(entry.get("message") or entry.get("code")) for entry in body.get("errors", ())]

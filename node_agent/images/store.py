@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
+from node_agent.images.platforms import node_architecture
 from node_agent.interfaces import ImageConfig
 from pyswarm.docker.time_parsing import parse_rfc3339
 from pyswarm.errors import Conflict, Fatal, Invalid
@@ -111,11 +112,16 @@ class ImageStore:
         self._by_name = {name: image for image in reversed(self._images) for name in image.names}
         self._whole_ids = {f"sha256:{image.id}": image for image in self._images}
         kept = self._kept_digests()
-        self._by_digest = {
-            digest: image
-            for image in reversed(self._images)
-            for digest in (*image.digests, *kept.get(image.id, ()))
-        }
+        by_digest: dict[str, StoredImage] = {}
+        for image in reversed(self._images):
+            for digest in {*image.digests, *kept.get(image.id, ())}:
+                # The members of an index share its digest: the one for this node wins.
+                if (
+                    digest not in by_digest
+                    or self.raw_config(image).get("architecture") == node_architecture()
+                ):
+                    by_digest[digest] = image
+        self._by_digest = by_digest
         self._found = {}
         known = {image.id for image in self._images}
         self._configs = {key: value for key, value in self._configs.items() if key in known}

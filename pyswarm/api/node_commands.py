@@ -188,6 +188,9 @@ class Resolved(TypedDict):
     """`name:tag@sha256:...`"""
     digest: str
     created: float
+    platforms: NotRequired[list[str]]
+    """`os/architecture` of the nodes that can run the image; empty if unknown. Absent before 0.3.0, as is `warning`."""
+    warning: NotRequired[str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

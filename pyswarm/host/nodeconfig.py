@@ -80,6 +80,9 @@ class NodeConfig:
     """The prefix of link and table names, so that several agents can share a machine."""
     runtime: str = "runc"
     insecure_registries: tuple[str, ...] = ()
+    registry_mirrors: tuple[str, ...] = ()
+    http_proxy: str = ""
+    no_proxy: tuple[str, ...] = ()
     engine_labels: Mapping[str, str] = field(default_factory=dict[str, str])
     generic_resources: tuple[str, ...] = ()
     """`kind=value` each."""
@@ -240,7 +243,7 @@ def _read(path: Path) -> NodeConfig:
         raw = json.loads(path.read_text())
         ports = {f.name for f in dataclasses.fields(Ports)}
         raw["ports"] = Ports(**{key: value for key, value in raw["ports"].items() if key in ports})
-        for name in ("managers", "insecure_registries", "generic_resources"):
+        for name in ("managers", "insecure_registries", "registry_mirrors", "no_proxy", "generic_resources"):
             raw[name] = tuple(raw.get(name, ()))
         known = {f.name for f in dataclasses.fields(NodeConfig)}
         return NodeConfig(**{key: value for key, value in raw.items() if key in known})

@@ -1,4 +1,4 @@
-"""Registries: how docker's files and headers name them and their logins, and whether one knows a user."""
+"""Names of registries in Docker's configuration and headers, and checking a login."""
 
 from __future__ import annotations
 
@@ -12,29 +12,29 @@ from pyswarm.images.references import HUB_DOMAIN, HUB_HOST, HUB_INDEX, insecure,
 from pyswarm.images.registry_http import Credentials, RegistryHost
 
 HUB = f"https://{HUB_INDEX}/v1/"
-"""The key under which docker keeps Docker Hub's credentials."""
+"""The key of Docker Hub's credentials in Docker's configuration."""
 HUB_DOMAINS = (HUB_DOMAIN, HUB_INDEX, HUB_HOST, "registry.hub.docker.com")
 TIMEOUT = 20.0
 
 
 def key(server: str) -> str:
-    """How docker's file names a registry that a person typed."""
+    """Return the key in Docker's configuration for a registry as a user typed it."""
     host = domain(server)
     return HUB if not host or host in HUB_DOMAINS else host
 
 
 def domain(server: str) -> str:
-    """How references to images name a registry that docker's file has a key for."""
+    """Return the domain that image references use for a key of Docker's configuration."""
     return normal_domain(server.removeprefix("https://").removeprefix("http://").partition("/")[0])
 
 
 def header(login: Mapping[str, object]) -> str:
-    """The value of X-Registry-Auth with these fields."""
+    """Return the X-Registry-Auth header with these fields."""
     return base64.urlsafe_b64encode(json.dumps(login).encode()).decode()
 
 
 def check(server: str, username: str, password: str) -> None:
-    """Ask the registry whether it knows the user. Raises PermissionDenied, Unavailable."""
+    """Check a login at the registry. Raises PermissionDenied or Unavailable."""
     host = serving_host(domain(key(server)))
     local = insecure(host, ())
     login = Credentials(username, password)

@@ -1,8 +1,8 @@
-"""Requests to a registry's host: which of its challenges is answered, and who gets to see a login. Blocking.
+"""HTTP requests to a registry, with authentication. Blocking.
 
-A login is for the registry alone. It goes to the host that asked for it, and to the token service that this host
-names, as Docker has it; never to where either of them sends a request on to (the storage behind a registry, a mirror),
-nor, for a registry with verified TLS, to a token service without.
+A login is sent only to the host that asked for it and to the token service that this host names, as in Docker. It is
+never sent to the target of a redirect (such as the storage behind a registry), nor from a registry with verified TLS
+to a token service without TLS.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import base64
 import json
 import re
 import ssl
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -20,10 +21,14 @@ from functools import cached_property
 from http.client import HTTPException, HTTPMessage
 from typing import IO, Any, cast
 
-from pyswarm.errors import Unavailable
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.images.access import RegistryAccess, certificate_directory
 
 ANSWER_LIMIT = 4 * 1024 * 1024
-"""Bytes of an answer that are read: registries limit manifests so."""
+"""The most bytes that are read of a response. Registries limit manifests to this size."""
+_ATTEMPTS, _LONGEST_PAUSE = 3, 5.0
+"""A request that is answered with one of `_TRANSIENT` is repeated, unless the registry asks for a longer pause."""
+_TRANSIENT = (429, 502, 503, 504)
 _PORTS = {"http": 80, "https": 443}
 _SECRET = ("authorization", "proxy-authorization", "cookie")
 _CHALLENGE = re.compile(
@@ -35,7 +40,7 @@ _CHALLENGE = re.compile(
 )
 
 Answer = tuple[Mapping[str, str], bytes]
-"""The headers, by their names in lower case, and the body."""
+"""The headers of a response, by lower-case name, and its body."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +58,7 @@ class Credentials:
 
 @dataclass(frozen=True, slots=True)
 class Challenge:
-    """One way to log in that a server offers (RFC 9110, 11.6.1)."""
+    """An authentication scheme that a server offers (RFC 9110, 11.6.1)."""
 
     scheme: str
     """In lower case."""
@@ -61,7 +66,7 @@ class Challenge:
 
 
 def challenges(headers: Sequence[str]) -> Sequence[Challenge]:
-    """All that the WWW-Authenticate headers of an answer offer, in their order; each may have several."""
+    """Parse the WWW-Authenticate headers of a response, in order. One header may hold several challenges."""
     found: list[tuple[str, dict[str, str]]] = []
     for header in headers:
         for match in _CHALLENGE.finditer(header):
@@ -74,7 +79,7 @@ def challenges(headers: Sequence[str]) -> Sequence[Challenge]:
 
 
 def same_server(first: str, second: str) -> bool:
-    """Whether a login for the first URL may go to the second: same host and port, or the same host's TLS."""
+    """Return whether a login for the first URL may go to the second: the same host and port, or HTTPS on that host."""
     one, other = (urllib.parse.urlsplit(url) for url in (first, second))
     try:
         ports = [each.port or _PORTS.get(each.scheme) for each in (one, other)]
@@ -88,7 +93,7 @@ def same_server(first: str, second: str) -> bool:
 
 
 class _Redirects(urllib.request.HTTPRedirectHandler):
-    """Follows a redirect; what is secret stays with the server that it was meant for."""
+    """Follows redirects, without passing credentials to another server."""
 
     def redirect_request(
         self,
@@ -108,41 +113,84 @@ class _Redirects(urllib.request.HTTPRedirectHandler):
             following.method = "HEAD"
         kept = same_server(req.full_url, newurl)
         for name in [name for name in following.headers if name.lower() in _SECRET]:
-            if not kept or name.lower() == "proxy-authorization":  # which the proxy's handler sets anew
+            if not kept or name.lower() == "proxy-authorization":  # the proxy handler sets it again
                 following.remove_header(name)
         return following
 
 
-class RegistryHost:
-    """One registry's host, asked in the name of one login. For one thread at a time."""
+class _Proxy(urllib.request.ProxyHandler):
+    """Sends requests through the node's proxy, or else through the one in the environment."""
 
-    def __init__(self, host: str, credentials: Credentials, *, unverified: bool, local: bool, timeout: float):
-        """`unverified`: TLS is not checked, and plain HTTP will do. `local`: on this machine, not behind a proxy."""
+    def __init__(self, access: RegistryAccess) -> None:
+        super().__init__({"http": access.proxy, "https": access.proxy} if access.proxy else None)
+        self._access = access
+
+    def proxy_open(self, req: urllib.request.Request, proxy: str, type: str) -> Any:
+        return None if self._access.is_direct(req.host) else super().proxy_open(req, proxy, type)
+
+
+def proxy_handler(access: RegistryAccess) -> urllib.request.BaseHandler:
+    """Return the urllib handler that applies a node's proxy settings."""
+    return _Proxy(access)
+
+
+def _tls_context(host: str, *, unverified: bool) -> ssl.SSLContext:
+    """Return a context with the system's CAs and the registry's own certificates. Raises Invalid."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if unverified:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    else:
+        context.load_default_certs()
+    directory = certificate_directory(host)
+    for file in sorted(directory.glob("*")) if directory else ():
+        try:
+            if file.suffix == ".crt":
+                context.load_verify_locations(file)
+            elif file.suffix == ".cert":
+                context.load_cert_chain(file, file.with_suffix(".key"), password="")
+        except OSError as error:
+            needs = f", with its key in {file.stem}.key" if file.suffix == ".cert" else ""
+            raise Invalid(
+                f"cannot load {file}: it must be a readable PEM certificate{needs} ({error})"
+            ) from None
+    return context
+
+
+class RegistryHost:
+    """A client for one registry host and one login. Not thread-safe."""
+
+    def __init__(
+        self,
+        host: str,
+        credentials: Credentials,
+        *,
+        unverified: bool,
+        local: bool,
+        timeout: float,
+        access: RegistryAccess | None = None,
+    ):
+        """With `unverified`, certificates are not checked and plain HTTP is allowed. With `local`, no proxy is used."""
         self.host = host
         self._credentials = credentials
         self._timeout = timeout
         self._unverified = unverified
         self._local = local
+        self._access = access or RegistryAccess()
         self._granted: dict[str, str] = {}
-        """By scope: the Authorization header that was accepted."""
+        """The Authorization header that was accepted, by scope."""
 
     @cached_property
     def _opener(self) -> urllib.request.OpenerDirector:
-        """Made in the thread that asks, since reading the machine's CAs takes a while."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        if self._unverified:
-            context.check_hostname = False
-            context.verify_mode = ssl.CERT_NONE
-        else:
-            context.load_default_certs()
-        proxies = [urllib.request.ProxyHandler({})] if self._local else []
-        return urllib.request.build_opener(
-            urllib.request.HTTPSHandler(context=context), _Redirects(), *proxies
-        )
+        """Created on first use, in the requesting thread, because loading the system's CAs is slow."""
+        tls = urllib.request.HTTPSHandler(context=_tls_context(self.host, unverified=self._unverified))
+        proxy = urllib.request.ProxyHandler({}) if self._local else _Proxy(self._access)
+        return urllib.request.build_opener(tls, _Redirects(), proxy)
 
     def ask(self, method: str, path: str, scope: str, headers: Mapping[str, str]) -> Answer:
-        """The answer to a request, logged in for `scope` if the registry wants that. Raises HTTPError for a refusal,
-        Unavailable when nobody answers."""
+        """Send a request, authenticated for `scope` if the registry demands it.
+
+        Raises HTTPError for an error status, and Unavailable if the registry cannot be reached."""
         problem: Exception | None = None
         for scheme in ("https", "http") if self._unverified else ("https",):
             try:
@@ -152,7 +200,10 @@ class RegistryHost:
             except (urllib.error.URLError, HTTPException, OSError) as error:
                 problem = error
         reason = getattr(problem, "reason", problem)
-        raise Unavailable(f"cannot reach registry {self.host}: {reason}") from problem
+        hint = ""
+        if isinstance(reason, ssl.SSLCertVerificationError):
+            hint = f" (if it has its own CA, save that as /etc/docker/certs.d/{self.host}/ca.crt)"
+        raise Unavailable(f"cannot reach registry {self.host}: {reason}{hint}") from problem
 
     def _authorized(self, method: str, url: str, scope: str, headers: Mapping[str, str]) -> Answer:
         known = {"Authorization": self._granted[scope]} if scope in self._granted else {}
@@ -171,13 +222,30 @@ class RegistryHost:
         return found
 
     def _open(self, request: urllib.request.Request) -> Answer:
+        for attempt in range(1, _ATTEMPTS):
+            try:
+                return self._open_once(request)
+            except urllib.error.HTTPError as error:
+                asked = error.headers.get("Retry-After", "")
+                pause = float(asked) if asked.isdecimal() else attempt / 2
+                if error.code not in _TRANSIENT or pause > _LONGEST_PAUSE:
+                    raise
+                error.close()
+            time.sleep(pause)
+        return self._open_once(request)
+
+    def _open_once(self, original: urllib.request.Request) -> Answer:
+        """Send a copy of the request, because urllib rewrites one that goes through a proxy."""
+        request = urllib.request.Request(
+            original.full_url, original.data, original.headers, method=original.get_method()
+        )
         with self._opener.open(request, timeout=self._timeout) as response:
             return {name.lower(): value for name, value in response.headers.items()}, response.read(
                 ANSWER_LIMIT
             )
 
     def _login(self, offered: Sequence[Challenge], scope: str) -> str:
-        """The Authorization header for the first challenge that these credentials can answer; "" if there is none."""
+        """Return the Authorization header for the first challenge that the credentials can answer, or ""."""
         return next(self._answers(offered, scope), "")
 
     def _answers(self, offered: Sequence[Challenge], scope: str) -> Iterator[str]:
@@ -194,18 +262,24 @@ class RegistryHost:
         return "Basic " + base64.b64encode(pair.encode()).decode()
 
     def _token(self, parameters: Mapping[str, str], scope: str) -> str:
-        """From the token service that the registry names (Docker's token protocol)."""
+        """Get a token from the service that the registry names, by Docker's token protocol."""
         realm = parameters.get("realm", "")
         if not realm.startswith(("https://", "http://")):
             raise Unavailable(f"registry {self.host} sent no usable token service ({realm!r})")
         if self._credentials and not self._unverified and not realm.startswith("https://"):
             raise Unavailable(
-                f"registry {self.host} wants its login sent to {realm}, unencrypted: nothing was sent; if that is "
-                "meant to be, name the registry among the insecure ones"
+                f"registry {self.host} wants its login sent to {realm}, unencrypted: nothing was sent. To allow it, "
+                "name the registry among the insecure ones"
             )
         query = {"service": parameters.get("service", ""), **({"scope": scope} if scope else {})}
-        answer = cast("Mapping[str, Any]", json.loads(self._open(self._token_request(realm, query))[1]))
-        return str(answer.get("token") or answer.get("access_token") or "")
+        _, body = self._open(self._token_request(realm, query))
+        try:
+            answer = cast("Mapping[str, Any]", json.loads(body))
+            return str(answer.get("token") or answer.get("access_token") or "")
+        except (ValueError, AttributeError):
+            raise Unavailable(
+                f"the token service {realm} of registry {self.host} did not send a token"
+            ) from None
 
     def _token_request(self, realm: str, query: Mapping[str, str]) -> urllib.request.Request:
         if self._credentials.identity_token:

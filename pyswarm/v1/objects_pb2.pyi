@@ -439,18 +439,20 @@ class Platform(_message.Message):
     def __init__(self, architecture: _Optional[str] = ..., os: _Optional[str] = ...) -> None: ...
 
 class Placement(_message.Message):
-    __slots__ = ("constraints", "preferences", "max_replicas", "platforms", "strategy")
+    __slots__ = ("constraints", "preferences", "max_replicas", "platforms", "strategy", "image_platforms")
     CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
     PREFERENCES_FIELD_NUMBER: _ClassVar[int]
     MAX_REPLICAS_FIELD_NUMBER: _ClassVar[int]
     PLATFORMS_FIELD_NUMBER: _ClassVar[int]
     STRATEGY_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_PLATFORMS_FIELD_NUMBER: _ClassVar[int]
     constraints: _containers.RepeatedScalarFieldContainer[str]
     preferences: _containers.RepeatedCompositeFieldContainer[SpreadPreference]
     max_replicas: int
     platforms: _containers.RepeatedCompositeFieldContainer[Platform]
     strategy: str
-    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., strategy: _Optional[str] = ...) -> None: ...
+    image_platforms: _containers.RepeatedCompositeFieldContainer[Platform]
+    def __init__(self, constraints: _Optional[_Iterable[str]] = ..., preferences: _Optional[_Iterable[_Union[SpreadPreference, _Mapping]]] = ..., max_replicas: _Optional[int] = ..., platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ..., strategy: _Optional[str] = ..., image_platforms: _Optional[_Iterable[_Union[Platform, _Mapping]]] = ...) -> None: ...
 
 class NetworkAttachmentSpec(_message.Message):
     __slots__ = ("target", "aliases", "addresses", "driver_opts", "mac_address", "priority", "gw_priority", "interface_name", "link_local")

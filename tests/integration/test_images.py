@@ -23,6 +23,7 @@ from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound, PermissionDenied, Unavailable
 from pyswarm.host import tmpfs
 from pyswarm.images import registries
+from pyswarm.images.access import RegistryAccess
 from tests.e2e.cluster import until
 from tests.integration.image_lab import *  # noqa: F403  fixtures
 from tests.integration.image_lab import Lab, LocalRegistry, built
@@ -342,7 +343,7 @@ async def test_a_full_disk_loses_what_can_be_pulled_again(
         await images.remove(name)
         await images.pull(name)
     clock = Later()
-    successor = Images(lab.paths, insecure_registries=("127.0.0.1:*",), clock=clock)
+    successor = Images(lab.paths, clock=clock)
     assert await successor.collect((), lambda: 0.99) == []  # all were pulled a moment ago
     clock.hours = 2
     assert await successor.collect((), lambda: 0.84) == []
@@ -547,5 +548,5 @@ async def test_no_terminal_is_left_open_when_buildah_does_not_start(
     monkeypatch.setenv("PATH", str(lab.context))
     before = set(Path("/proc/self/fd").iterdir())
     with pytest.raises(MissingProgram):
-        await Buildah(lab.paths, ()).run("version", bars=True)
+        await Buildah(lab.paths, RegistryAccess()).run("version", bars=True)
     assert set(Path("/proc/self/fd").iterdir()) <= before

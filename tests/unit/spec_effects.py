@@ -91,7 +91,7 @@ _TESTED_IN = {
     "tests/unit/test_orchestrator_tasks.py": {"TaskSpec": "force_update"},
     "tests/unit/test_scheduler.py": {"SpreadPreference": "spread_descriptor"},
     "tests/unit/test_scheduler_filters.py": {
-        "Placement": "constraints max_replicas",
+        "Placement": "constraints max_replicas image_platforms",
         "Platform": "architecture os",
     },
     "tests/unit/test_assignments.py": {"NetworkAttachmentSpec": "target aliases"},

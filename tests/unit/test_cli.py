@@ -716,6 +716,10 @@ def test_credential_helpers(home: Path, monkeypatch: pytest.MonkeyPatch) -> None
     assert credentials.erase("reg") is True
     with pytest.raises(Invalid, match="docker-credential-missing"):
         credentials.find("odd")
+    credentials.store("reg", credentials.Login(username="me", password="pw"))
+    warnings: list[str] = []
+    assert list(credentials.registry_auths(warnings.append)) == ["reg"], "a build goes on without the other"
+    assert len(warnings) == 1 and "without the login for odd" in warnings[0]
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

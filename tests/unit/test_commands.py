@@ -13,6 +13,7 @@ import pytest
 
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.run import Commands
+from node_agent.images.lookup import Pin
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import NotFound
@@ -36,8 +37,11 @@ class Images:
     async def pull(self, reference: str, *, auth: str, progress: Any) -> None:
         raise NotFound(reference)
 
-    async def resolve(self, reference: str, auth: str) -> str:
-        return "sha256:" + "0" * 64
+    async def pin(self, reference: str, auth: str) -> Pin:
+        return Pin("sha256:" + "0" * 64)
+
+    async def platforms(self, reference: str, auth: str) -> list[str]:
+        return []
 
 
 async def run(

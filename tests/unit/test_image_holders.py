@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from manager.dispatcher.images import MOST_ASKED, holders
-from node_agent.images.transfer import config_of, members_of, proven
+from node_agent.images.manifests import config_of, members_of, proven
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.objects import ManagerStatus, Node, NodeState, TaskState
 from pyswarm.specs import ContainerSpec, Mount
@@ -83,8 +83,8 @@ MANIFESTS = {"sha256:child": CHILD, "sha256:index": INDEX}
 def test_manifests_prove_an_image() -> None:
     assert config_of(CHILD) == "c0ffee"
     assert config_of(INDEX) == config_of(b"no json") == config_of(b"[]") == ""
-    assert members_of(INDEX) == ["sha256:absent", "sha256:child"]
-    assert members_of(CHILD) == []
+    assert list(members_of(INDEX)) == ["sha256:absent", "sha256:child"]
+    assert list(members_of(CHILD)) == []
     assert proven("sha256:child", "c0ffee", MANIFESTS) == {"sha256:child": CHILD}
     assert proven("sha256:index", "c0ffee", MANIFESTS) == MANIFESTS
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from cli.commands.node_settings import changes
-from node_agent.commands.settings import Settings, _checked
+from node_agent.commands.settings import Settings, _checked, shown
 from pyswarm.errors import Invalid
 from pyswarm.host import nodeconfig
+from pyswarm.images.access import RegistryAccess
 from tests.unit.test_daemon import config
 
 PRESENT = {
@@ -26,9 +28,10 @@ NOTHING: dict[str, Any] = {
     "metrics_addr": None,
     "docker_addr": None,
     "log_format": None,
+    "http_proxy": None,
     **{
         f"{flag}_{do}": ()
-        for flag in ("insecure_registry", "generic_resource", "engine_label")
+        for flag in ("insecure_registry", "registry_mirror", "no_proxy", "generic_resource", "engine_label")
         for do in ("add", "rm")
     },
 }
@@ -45,6 +48,12 @@ NOTHING: dict[str, Any] = {
         ({"generic_resource_rm": ("gpu",)}, {"generic_resources": ["disk=ssd"]}),
         ({"engine_label_add": ("rack=7",), "engine_label_rm": ("zone",)}, {"engine_labels": {"rack": "7"}}),
         ({"log_format": "json"}, {"log_format": "json"}),
+        ({"registry_mirror_add": ("https://m:1",)}, {"registry_mirrors": ["https://m:1"]}),
+        (
+            {"http_proxy": "http://a:b@p:3128", "no_proxy_add": ("lan",)},
+            {"http_proxy": "http://a:b@p:3128", "no_proxy": ["lan"]},
+        ),
+        ({"http_proxy": "none"}, {"http_proxy": ""}),
         ({}, {}),
     ],
 )
@@ -60,7 +69,16 @@ def test_what_is_not_there_is_not_removed() -> None:
 
 @pytest.mark.parametrize(
     "bad",
-    [{"role": "manager"}, {"log_format": "xml"}, {"generic_resources": ["gpu"]}, {"engine_labels": "a"}],
+    [
+        {"role": "manager"},
+        {"log_format": "xml"},
+        {"generic_resources": ["gpu"]},
+        {"engine_labels": "a"},
+        {"http_proxy": "proxy:3128"},
+        {"http_proxy": "http://p:x"},
+        {"registry_mirrors": ['https://m"\nx=1']},
+        {"registry_mirrors": ["https://m/path"]},
+    ],
 )
 def test_a_node_takes_nothing_else(bad: dict[str, Any]) -> None:
     with pytest.raises(Invalid):
@@ -90,3 +108,22 @@ def test_a_kind_of_resource_keeps_all_of_its_names() -> None:
     given = {**NOTHING, "generic_resource_add": ("fpga=x", "fpga=y")}
     found = changes(given, {**PRESENT, "generic_resources": ["gpu=a", "gpu=b"]})
     assert found == {"generic_resources": ["gpu=a", "gpu=b", "fpga=x", "fpga=y"]}
+
+
+def test_a_proxys_password_is_not_shown(tmp_path: Path) -> None:
+    settings = shown(replace(config(tmp_path), http_proxy="http://bob:p@ss@proxy:3128"))
+    assert settings["http_proxy"] == "http://bob:***@proxy:3128"
+
+
+def test_hosts_that_bypass_the_proxy() -> None:
+    access = RegistryAccess(proxy="http://p", no_proxy=("corp.example", "10.0.0.0/8", "registry:5000"))
+    direct = (
+        "corp.example",
+        "a.CORP.example:443",
+        "10.1.2.3:5000",
+        "registry:5000",
+        "localhost:1",
+        "[::1]:1",
+    )
+    assert all(map(access.is_direct, direct))
+    assert not any(map(access.is_direct, ("notcorp.example", "11.1.2.3", "registry:5001", "docker.io")))

@@ -17,6 +17,7 @@ import pytest
 from node_agent.images.auth import Credentials
 from node_agent.images.registry import Registry
 from pyswarm.errors import PermissionDenied, Unavailable
+from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import parse
 from pyswarm.images.registries import check
 from pyswarm.images.registry_http import Challenge, challenges, same_server
@@ -136,7 +137,7 @@ def test_a_proxys_login_is_for_the_proxy(hosts: ExitStack, monkeypatch: pytest.M
     monkeypatch.setenv("http_proxy", f"http://me:secret@{proxy.address}")
     monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
     monkeypatch.setenv("no_proxy", "127.0.0.1")
-    client = Registry("registry.invalid", Credentials(), insecure_registries=["registry.invalid"])
+    client = Registry("registry.invalid", Credentials(), access=RegistryAccess(insecure=["registry.invalid"]))
     client.manifest(parse("registry.invalid/team/app:1"))
     assert len(proxy.secrets) == 1
     assert storage.secrets == []

@@ -22,6 +22,7 @@ from pyswarm.specs import (
     Driver,
     GenericResource,
     Mount,
+    Platform,
     PortConfig,
     VolumeSpec,
 )
@@ -51,6 +52,15 @@ def placed(owner: Service, count: int, node_id: str = "n", **fields: object) -> 
 OTHER = service("other", cpus=1, memory=GIB, ports=[HTTP])
 GPU = GenericResource(kind="gpu", value=1)
 MOUNTED = ContainerSpec(mounts=(Mount(source="data", target="/data"),))
+
+
+def with_arm_image(each: Service) -> Service:
+    placement = replace(
+        each.spec.task.placement, image_platforms=(Platform(os="linux", architecture="arm64"),)
+    )
+    return replace(each, spec=replace(each.spec, task=replace(each.spec.task, placement=placement)))
+
+
 CASES = [
     Case("ready", node("n"), service("s"), ""),
     Case("down", node("n", state=NodeState.DOWN), service("s"), "down"),
@@ -110,6 +120,10 @@ CASES = [
         node("n", platform=("linux", "aarch64")),
         service("s", platforms=[("linux", "amd64"), ("windows", "amd64")]),
         "not of platform linux/amd64 or windows/amd64",
+    ),
+    Case("the image's platform", node("n"), with_arm_image(service("s")), "not of platform linux/arm64"),
+    Case(
+        "`platform` overrides it", node("n"), with_arm_image(service("s", platforms=[("linux", "amd64")])), ""
     ),
     Case("max replicas free", node("n"), service("s", max_replicas=3), "", placed(service("s"), 2)),
     Case(

@@ -13,7 +13,7 @@ from manager.control.images import Images
 from pyswarm.api import DeployRequest, NodeCommand, NodeReply
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import NodeState, NodeStatus, Service, Task, TaskState
-from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec
+from pyswarm.specs import ContainerSpec, Placement, Platform, ServiceSpec, TaskSpec, with_container
 from pyswarm.transport.rpc import Peer
 from tests.unit.leader import Leader, leading, node, task
 
@@ -31,6 +31,7 @@ class Nodes:
     def __init__(self, answer: str | PyswarmError, **local: str) -> None:
         self.answer = answer
         self.local = local
+        self.extra: Mapping[str, Any] = {}
         self.asked: list[Mapping[str, Any]] = []
 
     async def __call__(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
@@ -45,7 +46,7 @@ class Nodes:
             yield NodeReply(kind="error", text=str(self.answer), error_class=type(self.answer).__name__)
         else:
             pinned = f"{question['reference']}@{NEW}"
-            yield NodeReply(kind="result", text=json.dumps({"pinned": pinned}))
+            yield NodeReply(kind="result", text=json.dumps({"pinned": pinned, **self.extra}))
 
 
 def ready(id: str) -> Any:
@@ -109,3 +110,48 @@ async def test_what_runs_stays_as_it_is_while_the_registry_is_away() -> None:
             image, warnings = await pinned(leader, Nodes(reason), "app:1", keep=True)
             assert (image, len(warnings)) == (f"app:1@{OLD}", 1)
         assert await pinned(leader, Nodes(NEW), "app:1", keep=True) == (f"app:1@{NEW}", [])
+
+
+def of_architecture(id: str, architecture: str) -> Any:
+    machine = ready(id)
+    return replace(
+        machine,
+        description=replace(machine.description, platform=Platform(os="linux", architecture=architecture)),
+    )
+
+
+async def test_an_image_that_no_node_can_run_is_refused() -> None:
+    nodes = Nodes(NEW)
+    nodes.extra = {"platforms": ["linux/arm64"]}
+    async with leading(
+        objects=[service(f"app:1@{OLD}"), running(), of_architecture("n1", "x86_64")]
+    ) as leader:
+        for each in await leader.controller.read(lambda view: list(view.nodes())):
+            await leader.put(replace(each, description=of_architecture("", "x86_64").description))
+        for image in ("app:2", f"app:2@{NEW}"):
+            with pytest.raises(
+                Invalid, match=r"app:2 is for linux/arm64\nNothing was changed.*nodes are linux/amd64"
+            ):
+                await pinned(leader, nodes, image)
+        await leader.put(of_architecture("n2", "aarch64"))
+        (spec,), _ = await Images(leader.controller, nodes).pinned([web("app:2")], "always")
+        assert spec.task.placement.image_platforms == (Platform(os="linux", architecture="arm64"),)
+
+
+async def test_the_platforms_stay_with_their_image() -> None:
+    placement = Placement(image_platforms=(Platform(os="linux", architecture="arm64"),))
+    old = web(f"app:1@{OLD}")
+    old = replace(old, task=replace(old.task, placement=placement))
+    async with leading(objects=[Service(id="s1", spec=old)]) as leader:
+        images = Images(leader.controller, Nodes(Unavailable("no registry")))
+        for resolve in ("always", "never"):
+            assert await images.pinned([web(f"app:1@{OLD}")], resolve) == ([old], [])
+            (spec,), _ = await images.pinned([with_container(old, image="app:2")], resolve)
+            assert spec.task.placement.image_platforms == ()
+
+
+async def test_a_nodes_warning_reaches_the_user() -> None:
+    nodes = Nodes(NEW)
+    nodes.extra = {"warning": "image app:1 may be out of date"}
+    async with leading(objects=[ready("n1")]) as leader:
+        assert await pinned(leader, nodes, "app:1") == (f"app:1@{NEW}", ["image app:1 may be out of date"])

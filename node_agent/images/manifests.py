@@ -1,0 +1,56 @@
+"""Reading image manifests and indexes, which may come from anywhere. Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any, cast
+
+from pyswarm.errors import Invalid
+
+
+def config_of(manifest: bytes) -> str:
+    """Return the id of the image that a manifest describes; "" for an index and for malformed data."""
+    digest = _object(_parsed(manifest).get("config")).get("digest")
+    return str(digest).removeprefix("sha256:") if digest else ""
+
+
+def members_of(index: bytes) -> Mapping[str, Mapping[str, Any]]:
+    """Return the platform of each manifest in an index, by its digest. A manifest has no members."""
+    return {str(each.get("digest")): _object(each.get("platform")) for each in _objects(index, "manifests")}
+
+
+def is_from_registry(manifest: bytes) -> bool:
+    """Return whether a manifest is a registry's. Those are indexes or list compressed layers; the store's are not."""
+    compressed = (
+        str(each.get("mediaType")).endswith(("gzip", "zstd")) for each in _objects(manifest, "layers")
+    )
+    return bool(members_of(manifest)) or any(compressed)
+
+
+def proven(digest: str, image_id: str, manifests: Mapping[str, bytes]) -> Mapping[str, bytes]:
+    """Return the manifests that lead from `digest` to the image with this id. Raises Invalid if none do."""
+    top = manifests.get(digest)
+    if top is not None and image_id:
+        if config_of(top) == image_id:
+            return {digest: top}
+        for member in members_of(top):
+            if member in manifests and config_of(manifests[member]) == image_id:
+                return {digest: top, member: manifests[member]}
+    raise Invalid(f"the received image is not the image {digest}: its manifests describe another one")
+
+
+def _parsed(data: bytes) -> Mapping[str, Any]:
+    try:
+        return _object(json.loads(data))
+    except ValueError:
+        return {}
+
+
+def _object(value: object) -> Mapping[str, Any]:
+    return cast("Mapping[str, Any]", value) if isinstance(value, dict) else {}
+
+
+def _objects(data: bytes, key: str) -> list[Mapping[str, Any]]:
+    entries = _parsed(data).get(key)
+    return [_object(each) for each in cast("list[object]", entries)] if isinstance(entries, list) else []
