@@ -15,8 +15,8 @@ from node_agent.commands.exchange import Exchange, Handlers, on
 from node_agent.images.buildah import Images
 from node_agent.images.builder import ImageMetadata
 from node_agent.images.listing import ImageSummary
-from node_agent.images.remote_context import download, unpack_context
 from node_agent.images.lookup import Pin
+from node_agent.images.remote_context import download, unpack_context
 from node_agent.images.transfer import CHUNK
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound

@@ -104,9 +104,7 @@ class Builder:
             for warning in translation.warnings:
                 progress(f"Warning: {warning}")
             # The translation includes the labels and the target, and its base images have been pulled.
-            return await self._build(
-                progress, replace(request, labels={}, target="", pull=False), translation
-            )
+            return await build(replace(request, labels={}, target="", pull=False), translation)
 
     @asynccontextmanager
     async def _local_context(self, request: BuildImage) -> AsyncGenerator[BuildImage]:

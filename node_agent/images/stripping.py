@@ -1,7 +1,7 @@
 """Variants of an image without its ONBUILD triggers or volumes, which buildah would act on when it must not.
 
 `buildah from` runs an image's triggers on the node, even for a container that is only going to be mounted. And buildah
-1.28 discards what a build's RUN writes below a volume. A variant shares the layers of its image and counts as build cache.
+1.28 discards what a build's RUN writes below a volume. A variant shares its image's layers. It is build cache.
 """
 
 from __future__ import annotations

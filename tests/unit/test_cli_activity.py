@@ -32,7 +32,11 @@ async def test_a_log_gets_one_line_per_step(capsys: pytest.CaptureFixture[str]) 
 async def test_a_terminal_is_redrawn_while_a_step_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
     screen, device = pty.openpty()
     monkeypatch.setenv("TERM", "xterm")
-    with open(device, "w") as terminal, open(screen, "rb", buffering=0), monkeypatch.context() as patch:
+    with (
+        os.fdopen(device, "w") as terminal,
+        os.fdopen(screen, "rb", buffering=0),
+        monkeypatch.context() as patch,
+    ):
         patch.setattr(sys, "stderr", terminal)
         drawn = b""
         async with activity("Building web", SystemClock()) as show:

@@ -1,4 +1,4 @@
-"""The translation of Dockerfiles for buildah. tests/integration/test_builds.py compares whole builds with BuildKit's."""
+"""The translation of Dockerfiles for buildah. tests/integration/test_builds.py compares builds with BuildKit's."""
 
 from __future__ import annotations
 
