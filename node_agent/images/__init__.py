@@ -1,1 +1,1 @@
-"""Images through buildah, in this agent's own store; `buildah.Images` is what the agent uses."""
+"""The node's image store, managed with buildah. The agent uses it through `buildah.Images`."""

@@ -1,8 +1,7 @@
-"""docker's archives of images (`docker save`): written, read, several made one.
+"""Write, read and merge Docker's image archives (`docker save`).
 
-An image that is read from one has another manifest than before, and so another digest. Services are pinned to digests;
-therefore the manifests that an image was known by go along, in a file that docker passes over.
-"""
+An image that is loaded from an archive gets a new manifest, and so a new digest. Services are pinned to digests, so the
+archive also carries the image's earlier manifests, in a file that Docker ignores."""
 
 from __future__ import annotations
 
@@ -29,15 +28,15 @@ from pyswarm.errors import Invalid
 from pyswarm.images.references import familiar, parse
 
 INDEX = "manifest.json"
-"""The list of an archive's images, by their configuration, names and layers."""
+"""The file that lists an archive's images with their configurations, names and layers."""
 KNOWN = "pyswarm.json"
-"""By image id: the digests it was known by in each repository, and the manifests that prove them."""
+"""The file that has, by image id, the image's digest in each repository and the manifests that prove those digests."""
 _MOST_MANIFESTS = 100
 _COMPRESSIONS = ((b"\x1f\x8b", gzip.GzipFile), (b"BZh", bz2.BZ2File), (b"\xfd7zXZ", lzma.LZMAFile))
 
 
 class Archives:
-    """Archives of one store's images."""
+    """Saves and loads the images of one store."""
 
     def __init__(self, library: Library) -> None:
         self._library = library
@@ -47,8 +46,8 @@ class Archives:
         self._origins = library.origins
 
     async def save(self, references: Sequence[str], target: Path) -> None:
-        """Write images as one docker archive (`docker save`); one that is named by its id has no name there. They keep
-        the digests that services are pinned to."""
+        """Write images into one Docker archive, with the digests that services are pinned to. An image that is
+        referenced by its id has no name in the archive."""
         known: dict[str, Any] = {}
         with self._buildah.scratch("save") as work:
             made: list[Path] = []
@@ -73,8 +72,8 @@ class Archives:
         }
 
     async def load(self, source: Path, platforms: Sequence[str] = ()) -> Sequence[str]:
-        """Read a docker archive into the store, or what it has for the `platforms`; returns the names of its
-        images, ids of those without."""
+        """Load the images of a Docker archive, or only those for `platforms`. Returns their names, or the ids of
+        unnamed ones."""
         with self._buildah.scratch("load") as work:
             return await self._load(await asyncio.to_thread(_plain, source, work / "images.tar"), platforms)
 
@@ -94,7 +93,7 @@ class Archives:
         return loaded
 
     def _remember(self, image_id: str, known: object) -> None:
-        """What the archive says of an image, as far as its manifests prove it."""
+        """Record the digests that the archive claims for an image, as far as its manifests prove them."""
         if not isinstance(known, dict):
             return
         found = cast("Mapping[str, Any]", known)
@@ -115,7 +114,7 @@ class Archives:
 
 
 def _plain(archive: Path, target: Path) -> Path:
-    """The archive itself, or `target` with what it is without its compression. Raises Invalid."""
+    """Return the archive, or `target` with its decompressed contents if it is compressed. Raises Invalid."""
     with archive.open("rb") as file:
         start = file.read(8)
     opened = next((each for magic, each in _COMPRESSIONS if start.startswith(magic)), None)
@@ -136,7 +135,7 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _named(image: StoredImage, reference: str) -> str:
-    """The name that an archive has for the image; one that is meant by its id has none."""
+    """Return `:NAME` for the image's name in an archive; nothing if the reference is an id."""
     with suppress(Invalid):
         wanted = parse(reference)
         tags = [name for name in wanted.local_names if wanted.tag and name in image.names]
@@ -152,17 +151,19 @@ def _add(archive: Path, name: str, data: bytes) -> None:
 
 
 def _read(path: Path, name: str) -> object:
-    """A JSON file of an archive. Raises Invalid when it has none of that name."""
+    """Return the contents of a JSON file in an archive. Raises Invalid if it is missing."""
     try:
         with tarfile.open(path) as archive:
             file = archive.extractfile(name)
             return json.loads(file.read()) if file is not None else None
     except (tarfile.TarError, KeyError, ValueError, EOFError) as error:
-        raise Invalid(f"this is no archive of images, as `pyswarm image save` writes them: {error}") from None
+        raise Invalid(
+            f"this is not an archive of images, as `pyswarm image save` writes them: {error}"
+        ) from None
 
 
 def _read_known(path: Path) -> Mapping[str, Any]:
-    """{} for archives of others."""
+    """Return the contents of KNOWN; empty for an archive that another tool wrote."""
     try:
         found = _read(path, KNOWN)
     except Invalid:
@@ -171,7 +172,7 @@ def _read_known(path: Path) -> Mapping[str, Any]:
 
 
 def merge(archives: Sequence[Path], target: Path) -> None:
-    """Write one archive with the images of all; what several have is in it once."""
+    """Merge archives into one. Shared layers are stored once."""
     images: list[dict[str, Any]] = []
     seen: set[str] = {INDEX, KNOWN, "repositories"}
     with tarfile.open(target, "w") as out:
@@ -186,12 +187,12 @@ def merge(archives: Sequence[Path], target: Path) -> None:
 
 
 def names(archive: Path) -> Sequence[Sequence[str]]:
-    """The names of each image, in the archive's order. Raises Invalid for what is no archive of docker's."""
+    """Return the names of each image, in the archive's order. Raises Invalid if it is not a Docker archive."""
     return [tuple(str(name) for name in image.get("RepoTags") or ()) for image in _index(archive)]
 
 
 def _platform(archive: Path, number: int) -> str:
-    """Of one of its images: `linux/arm64`."""
+    """Return the platform of one of the archive's images, such as `linux/arm64`."""
     found = _read(archive, str(_index(archive)[number].get("Config")))
     config = cast("Mapping[str, Any]", found if isinstance(found, dict) else {})
     return f"{config.get('os')}/{config.get('architecture')}"
@@ -200,5 +201,5 @@ def _platform(archive: Path, number: int) -> str:
 def _index(path: Path) -> list[dict[str, Any]]:
     found = _read(path, INDEX)
     if not isinstance(found, list):
-        raise Invalid(f"this is no archive of images: its {INDEX} is no list")
+        raise Invalid(f"this is not an archive of images: its {INDEX} is not a list")
     return cast("list[dict[str, Any]]", found)

@@ -1,4 +1,4 @@
-"""Registry credentials: X-Registry-Auth headers, docker's config.json and short-lived auth files."""
+"""Registry credentials: X-Registry-Auth headers, and the short-lived auth files that buildah reads."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from pyswarm.images.registry_http import Credentials
 
 
 def decode_header(value: str) -> Credentials:
-    """The credentials of an X-Registry-Auth header (base64url JSON, Engine API). "" gives none."""
+    """Decode an X-Registry-Auth header (base64url JSON, as in the Engine API). An empty header has no credentials."""
     if not value:
         return Credentials()
     try:
@@ -55,15 +55,15 @@ def _entry(credentials: Credentials) -> dict[str, str]:
 
 @contextmanager
 def auth_file(directory: Path, domain: str, credentials: Credentials) -> Generator[Path]:
-    """An auth file for one command, in `directory` (a tmpfs), gone at the end of the block. Without
-    credentials it holds none, so that the machine's own logins are not used by accident."""
+    """Yield an auth file for one command, in `directory` (a tmpfs), and delete it afterwards. Without credentials the
+    file is empty, so that the machine's own logins are not used by accident."""
     with _written(directory, {domain: credentials} if credentials else {}) as path:
         yield path
 
 
 @contextmanager
 def auths_file(directory: Path, headers: Mapping[str, str]) -> Generator[Path]:
-    """The same with the logins of several registries, each as in X-Registry-Auth."""
+    """Like `auth_file`, with an X-Registry-Auth header for each of several registries."""
     logins = {server: decode_header(header) for server, header in headers.items()}
     with _written(
         directory, {registries.domain(server): login for server, login in logins.items() if login}

@@ -1,8 +1,7 @@
-"""Images kept by buildah in a store of the agent's own.
+"""The entry point to the node's image store.
 
-The agent and the command line open the same store (buildah's own locks make that safe), so an image that
-`pyswarm image build` made here is found by a task here with no registry in between.
-"""
+buildah's locks make it safe for several processes to open the store. A task finds an image that was built on its node
+without a registry."""
 
 from __future__ import annotations
 
@@ -28,7 +27,7 @@ from pyswarm.images.access import RegistryAccess
 
 
 class Images:
-    """All that can be done with the images here, each in a room of its own; among it what `ImagePort` asks for."""
+    """Every operation on the node's images, each implemented in its own module. Implements `ImagePort`."""
 
     def __init__(
         self, paths: Paths, *, access: RegistryAccess | None = None, clock: Clock | None = None
@@ -53,11 +52,11 @@ class Images:
         self.push, self.export = Pushes(library).push, Copies(library).export
 
     def fetch_from(self, fetch: Fetch) -> None:
-        """Have other nodes asked for what no registry gives."""
+        """Set the function that fetches images from other nodes."""
         self._pulls.fetch = fetch
 
     async def stop(self, *, remove: bool) -> None:
-        """Unmount all images; with `remove`, delete the whole store."""
+        """Unmount all images. With `remove`, also delete the whole store."""
         await self._pulls.end()
         await self._holders.end()
         with suppress(PyswarmError):

@@ -1,4 +1,4 @@
-"""Building images: a Dockerfile's text and files made ready for buildah, and images of what containers have written."""
+"""Create images: from a Dockerfile, from a container's changes (commit), or from an archive of files (import)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ from pyswarm.images.references import insecure, parse
 
 _DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 OF_CONTAINER = "made of container "
-"""In the history of an image, before the id of the container that it was made of, and that of its image."""
+"""In an image's history, this precedes the id of the container that was committed and the id of that container's
+image."""
 _CHANGES = (
     "CMD",
     "ENTRYPOINT",
@@ -49,31 +50,31 @@ _CHANGES = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageMetadata:
-    """What is said of an image that is made of files."""
+    """The name and configuration of a committed or imported image."""
 
     name: str = ""
     author: str = ""
     comment: str = ""
     instructions: Sequence[str] = ()
-    """Lines of a Dockerfile that say how the image is run."""
+    """Dockerfile instructions that change the configuration."""
     platform: str = ""
-    """`linux/arm/v7`"""
+    """For example `linux/arm/v7`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Commit(ImageMetadata):
-    """An image to be made of a container."""
+    """A request to commit a container."""
 
     upper: Path
     """The upper directory of the container's overlay."""
     mounted: Collection[str]
-    """Paths at which something is mounted in the container: what was made for that is no part of the image."""
+    """The container's mount points. The files and directories that were created for them are left out of the image."""
     container: str
-    """Its id."""
+    """The container's id."""
 
 
 class Builder:
-    """Builds into one store."""
+    """Creates images in one store."""
 
     def __init__(self, library: Library) -> None:
         self._library = library
@@ -155,13 +156,13 @@ class Builder:
 
     @contextmanager
     def _tmpfs_dir(self) -> Generator[Path]:
-        """A directory on the tmpfs for secret values of one build."""
+        """Yield a directory on the tmpfs for the secrets of one build."""
         self._private.mkdir(parents=True, exist_ok=True, mode=0o700)
         with tempfile.TemporaryDirectory(dir=self._private, prefix="build-") as path:
             yield Path(path)
 
     def _insecure_names(self, request: BuildImage, text: str) -> Sequence[str]:
-        """The registries that a build may need and that may be spoken to without verified TLS."""
+        """Return the registries that a build may need and that may be contacted without verified TLS."""
         names = (*bases(text, request.args), *(entry for entry in request.cache_from if "=" not in entry))
         domains: list[str] = []
         for name in names:
@@ -170,7 +171,7 @@ class Builder:
         return [domain for domain in dict.fromkeys(domains) if insecure(domain, self._insecure)]
 
     async def commit(self, image_id: str, made: Commit) -> str:
-        """Make an image of another one and what a container has written over it; returns its id."""
+        """Create an image from a container's image and its changes, and return the id."""
 
         async def fill(container: str) -> None:
             await asyncio.to_thread(_copy_layer, made, self._store.written(container))
@@ -180,9 +181,11 @@ class Builder:
         )
 
     async def take(self, files: Path, made: ImageMetadata) -> str:
-        """Make an image of a root file system's archive (`docker import`); returns its id."""
+        """Create an image from an archive of a root file system (`docker import`), and return the id."""
         if not await asyncio.to_thread(tarfile.is_tarfile, files):
-            raise Invalid("this is no archive of files (tar, which may be compressed by gzip, bzip2 or xz)")
+            raise Invalid(
+                "this is not an archive of files (tar, which may be compressed by gzip, bzip2 or xz)"
+            )
 
         async def fill(container: str) -> None:
             await self._buildah.run("add", "--quiet", container, str(files), "/")
@@ -192,7 +195,8 @@ class Builder:
     async def _filled(
         self, base: str, fill: Callable[[str], Awaitable[None]], made: ImageMetadata, history: str = ""
     ) -> str:
-        """An image of `base` and what `fill` writes into a container of it; `history` is noted of that step."""
+        """Create an image from `base` and the files that `fill` writes into a container of it. `history` is the comment
+        of the new history entry."""
         base, onbuild = await self._without_triggers(base)
         configured = await self._configured(base, made.instructions) if made.instructions else ""
         base, added = await self._without_triggers(configured or base)
@@ -200,14 +204,14 @@ class Builder:
         await self._buildah.run("from", "--pull=never", "--name", container, base)
         try:
             await fill(container)
-            said = (
+            options = (
                 ("--author", made.author),
                 ("--comment", made.comment),
                 ("--history-comment", history),
                 *(("--onbuild", trigger) for trigger in (*onbuild, *added)),
                 *zip(("--os", "--arch", "--variant"), made.platform.split("/"), strict=False),
             )
-            if words := [word for pair in said if pair[1] for word in pair]:
+            if words := [word for pair in options if pair[1] for word in pair]:
                 await self._buildah.run("config", *words, container)
             image_id = await self._buildah.make_image(
                 "commit", "--format=docker", "--identity-label=false", "--quiet", container
@@ -228,7 +232,8 @@ class Builder:
         return await stripped(self._library, base), triggers(self._library, base)
 
     async def _configured(self, base: str, changes: Sequence[str]) -> str:
-        """The same image, to be run as the instructions say. Raises Invalid for one that would change its files."""
+        """Return a copy of an image with a changed configuration. Raises Invalid for an instruction that would change
+        files."""
         for each in instructions("\n".join(changes)):
             if each.keyword not in _CHANGES and not each.onbuild:
                 raise Invalid(f"{each.keyword} is not a valid change command")
@@ -239,7 +244,8 @@ class Builder:
 
 @contextmanager
 def _short(directory: Path) -> Generator[Path]:
-    """A short way to a directory: buildah makes sockets for SSH agents below it, whose paths have 107 bytes at most."""
+    """Yield a short path to a directory. buildah creates SSH agent sockets below it, whose paths are limited to 107
+    bytes."""
     with tempfile.TemporaryDirectory(dir="/run", prefix="pyswarm-build-") as place:
         link = Path(place) / "tmp"
         link.symlink_to(directory)
@@ -328,12 +334,13 @@ def _secrets(request: BuildImage, private: Path) -> Iterator[str]:
 
 
 def _copy_layer(made: Commit, target: Path) -> None:
-    """Both are upper directories over the same image, so that what hides its files is copied like all else."""
+    """Copy a container's changes. Source and target are upper directories over the same image, so whiteouts are copied
+    like any other file."""
     done = subprocess.run(
         ["cp", "-a", f"{made.upper}/.", target], capture_output=True, text=True, check=False
     )
     if done.returncode:
-        raise Invalid(f"cannot copy what the container has written: {done.stderr.strip()}")
+        raise Invalid(f"cannot copy the container's changes: {done.stderr.strip()}")
     root = target.resolve()
     for path in sorted(made.mounted, reverse=True):
         place = root / path.lstrip("/")

@@ -1,4 +1,4 @@
-"""Removing images: by name, those that nothing uses, and the oldest of them on a disk that fills up."""
+"""Remove images: by name, when they are unused (prune), and when the disk fills up (garbage collection)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from pyswarm.images.references import familiar, parse
 
 _OLD_ENOUGH = 3600.0
 DISK_FULL, DISK_ENOUGH = 0.85, 0.80
-"""Parts of a disk: from the first on images are collected, until it is under the second (as kubelet has them)."""
+"""Garbage collection starts when this much of the disk is used, and stops below the second value (kubelet's
+defaults)."""
 
 
 class Cleaner:
@@ -26,9 +27,10 @@ class Cleaner:
         self._pulls = pulls
 
     async def remove(self, reference: str, *, force: bool = False, parents: bool = True) -> Sequence[str]:
-        """Remove a name, and the image with its last name; Conflict while a task here uses it, but `force`
-        takes the name. With `parents` those that have no name and no other child go with it. Returns lines as
-        docker prints them."""
+        """Remove a name, and the image with its last name. Returns the lines that Docker prints.
+
+        Raises Conflict while a task on this node uses the image, but `force` still removes the name. With `parents`,
+        unnamed parent images without other children are removed too."""
         image = self._library.get(reference)
         names = _named(image, reference)
         if force and not names and "@" in reference:  # other repositories' names stay
@@ -53,7 +55,8 @@ class Cleaner:
         ]
 
     async def _delete(self, image: StoredImage, *, parents: bool) -> Sequence[str]:
-        """The ids of what is gone. buildah spares no parent but one with a name: so it has one meanwhile."""
+        """Delete an image and return the ids of all deleted images. buildah keeps a parent only if it has a name, so
+        without `parents` it gets a temporary one."""
         ancestors = self._library.store.ancestors(image)
         spare = "" if parents or not ancestors or ancestors[0].names else f"localhost/spared:{image.id}"
         if spare:
@@ -76,10 +79,12 @@ class Cleaner:
         without: Sequence[str] = (),
         steps: bool = False,
     ) -> tuple[Sequence[str], int]:
-        """Remove images without a name (with `all_images`, all) that no task here uses and that are not in
-        `keep` (references or ids); and the steps of builds older than an hour. Only those that were made `before`
-        that Unix time, have each of `labels` (`key` or `key=value`) and none of `without`. Returns the ids removed
-        and the bytes freed. `steps`: nothing but those."""
+        """Remove unnamed images (with `all_images`, all) and build cache older than an hour. Returns the removed ids
+        and the bytes freed.
+
+        Images that a task on this node uses or that `keep` names (by reference or id) stay. Only images that were
+        created `before` that Unix time, have all `labels` (`key` or `key=value`) and have none of `without` are
+        removed. With `steps`, only build cache is removed."""
         size = self._library.disk_use()
         used = await self._needed(keep)
         old = self._library.clock.now() - _OLD_ENOUGH
@@ -96,7 +101,7 @@ class Cleaner:
         return gone, max(0, size - self._library.disk_use())
 
     async def _needed(self, keep: Sequence[str]) -> Collection[str]:
-        """Ids of the images that tasks here use, or that `keep` names."""
+        """Return the ids of the images that tasks on this node use or that `keep` names."""
         kept = {image.id for image in map(self._library.store.find, keep) if image is not None}
         return kept.union(await self._holders.used())
 
@@ -109,10 +114,10 @@ class Cleaner:
     async def collect(
         self, keep: Sequence[str] = (), full: Callable[[], float] | None = None
     ) -> Sequence[str]:
-        """On a disk that fills up, remove images that a registry gave and that nothing here has used for an hour, those
-        least recently used first, until there is room again; and old steps of builds before them. What was built
-        in the cluster stays: nobody else may have it. Returns the ids removed. `full` tells what part of the disk
-        is used."""
+        """Free space on a disk that fills up, and return the removed ids. `full` returns the used fraction of the disk.
+
+        Old build cache goes first, then images from a registry that have been unused for an hour, least recently used
+        first. Images built in the cluster stay, because there may be no other copy."""
         full = full or self._full
         if full() < DISK_FULL:
             return []
@@ -140,12 +145,13 @@ class Cleaner:
         return [*steps, *(images[id] for _, id in pulled_ids)]
 
     def _full(self) -> float:
-        """The part of the store's file system that is used, 0 to 1."""
+        """Return the used fraction of the store's file system."""
         found = shutil.disk_usage(self._library.buildah.root if self._library.buildah.root.exists() else "/")
         return found.used / (found.used + found.free)
 
     async def _try_remove(self, image: StoredImage) -> bool:
-        """By its names, never by --force: that would remove the working container that holds it too."""
+        """Remove an image by its names. --force is never used, because it would also remove the container that holds
+        its mount."""
         try:
             await self._library.buildah.run("rmi", *(image.names or (image.id,)))
         except Invalid:
@@ -154,7 +160,7 @@ class Cleaner:
 
 
 def _named(image: StoredImage, reference: str) -> Sequence[str]:
-    """The names of the image that a reference means; () when it means the image by id or digest."""
+    """Return the image's names that a reference matches; none if the reference is an id or a digest."""
     try:
         return meant(image, parse(reference))
     except Invalid:

@@ -1,4 +1,4 @@
-"""Copies of an image for other nodes."""
+"""Export images for other nodes."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ class Copies:
     def __init__(self, library: Library) -> None:
         self._library = library
         self._making = Background()
-        """The last who waits for a copy ends its making."""
+        """Creates the copies. The last sender to stop waiting for a copy cancels its creation."""
         self._copies: dict[str, tuple[asyncio.Task[Path], list[object]]] = {}
-        """By image id: the copy that is being sent, and those who send it."""
+        """By image id: the copy that is being sent, and a token for each sender."""
 
     async def export(self, reference: str) -> AsyncGenerator[Piece]:
-        """A copy of an image for another node, in pieces. NotFound when it is not here."""
+        """Yield a copy of an image in pieces. Raises NotFound if the image is not on this node."""
         image = self._library.get(reference)
         async with self._copy(image.id) as directory:
             async with aclosing(pieces(directory, self._library.store.manifests(image).values())) as parts:
@@ -33,7 +33,7 @@ class Copies:
 
     @asynccontextmanager
     async def _copy(self, image_id: str) -> AsyncGenerator[Path]:
-        """The image as a directory of blobs; those who send it at the same time share one."""
+        """Yield the image as a directory of blobs. Concurrent senders share one directory."""
         if image_id not in self._copies:
             self._copies[image_id] = (self._making.start(self._make_copy(image_id), "copy an image"), [])
         task, users = self._copies[image_id]

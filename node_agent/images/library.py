@@ -1,4 +1,4 @@
-"""The images that are here: the store, their names, and where they came from."""
+"""The node's images: the store, their names, and their digests in registries."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from pyswarm.images.references import Reference, insecure, parse
 
 
 class Library:
-    """What pulling, pushing, listing and cleaning share."""
+    """The state that all operations on images share."""
 
     def __init__(self, paths: Paths, access: RegistryAccess, clock: Clock) -> None:
         self.buildah = Buildah(paths, access)
@@ -30,7 +30,7 @@ class Library:
         self.origins = Origins(self.buildah.conf / "origins.json", self.store)
 
     def get(self, reference: str) -> StoredImage:
-        """Raises NotFound."""
+        """Return an image of the store. Raises NotFound."""
         image = self.store.find(reference)
         if image is None:
             raise NotFound(f"no such image: {reference}")
@@ -43,7 +43,7 @@ class Library:
         return ("--tls-verify=false",) if insecure(domain, self.access.insecure) else ()
 
     def disk_use(self, ids: Collection[str] | None = None) -> int:
-        """Bytes of all layers, or of those that the images with these ids have."""
+        """Return the size in bytes of all layers, or of the layers of the images with these ids."""
         images = [image for image in self.store.images() if ids is None or image.id in ids]
         return sum(self.store.layers(images).values())
 
@@ -55,6 +55,6 @@ class Library:
         await self.names.give(image.id, name.made_name)
 
     def manifest_size(self, digest: str) -> int:
-        """Bytes of a manifest that is known here; 0 for others."""
+        """Return the size in bytes of a manifest in the store; 0 if it is not there."""
         image = self.store.find(digest)
         return len(self.store.manifests(image).get(digest, b"")) if image is not None else 0

@@ -1,4 +1,4 @@
-"""Looking at the images that are here, with the Engine API's field names."""
+"""List and inspect the node's images, with the Engine API's field names."""
 
 from __future__ import annotations
 
@@ -19,20 +19,20 @@ from pyswarm.images.references import familiar
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageSummary:
-    """A line of `image ls`."""
+    """A row of `image ls`."""
 
     id: str
     names: tuple[str, ...]
-    """As docker shows them: `nginx:1.27`, `registry:5000/team/app:2`."""
+    """As Docker shows them: `nginx:1.27`, `registry:5000/team/app:2`."""
     digests: tuple[str, ...]
     """`repository@sha256:...`."""
     created: float
     size: int
     labels: Mapping[str, str]
     containers: int
-    """1 when a task here uses it (or used it a moment ago)."""
+    """1 if a task on this node uses the image, or did so a moment ago."""
     shared: int
-    """Those bytes of `size` that other images have, too."""
+    """The part of `size` that other images share."""
     parent: str = ""
     """The id of the image that it was built on, with `sha256:`."""
 
@@ -43,8 +43,8 @@ class Listing:
         self._holders = holders
 
     async def list(self, *, all_images: bool = False, users: bool = True) -> Sequence[ImageSummary]:
-        """Images here, newest first; with `all_images`, the steps kept for builds too. Without `users` none is said to
-        be used, and buildah is not asked."""
+        """Return the images, newest first. `all_images` includes the build cache. Without `users`, all are reported as
+        unused, which saves a call of buildah."""
         used = set(await self._holders.used()) if users else set[str]()
         shown = [image for image in self._library.store.images() if all_images or not image.cache]
         layers = {image.id: self._library.store.layers([image]) for image in shown}
@@ -72,7 +72,7 @@ class Listing:
         return made_of(store.raw_config(image))["Parent"] or next(built_on, "")
 
     async def inspect(self, reference: str) -> Mapping[str, Any]:
-        """An image with the Engine API's field names (`docker image inspect`)."""
+        """Return an image as `docker image inspect` shows it."""
         image = self._library.get(reference)
         raw = self._library.store.raw_config(image)
         return {
@@ -97,7 +97,7 @@ class Listing:
         }
 
     async def history(self, reference: str) -> Sequence[Mapping[str, Any]]:
-        """The steps that made an image, the newest first, with the Engine API's field names."""
+        """Return the steps that created an image, newest first, with the Engine API's field names."""
         image = self._library.get(reference)
         raw = self._library.store.raw_config(image)
         steps = raw.get("history") or ()
@@ -110,7 +110,7 @@ class Listing:
                     "Id": "<missing>",
                     "Created": int(unix_time(str(step.get("created") or ""))),
                     "CreatedBy": str(step.get("created_by") or ""),
-                    "Comment": "",  # buildah's say on which image a step was done
+                    "Comment": "",  # buildah's comment only names the step's base image
                     "Tags": None,
                     "Size": 0 if step.get("empty_layer") or not sizes else sizes.pop(),
                 },
@@ -119,13 +119,14 @@ class Listing:
             its = self._library.store.raw_config(each)
             at = len(shown) - len(its.get("history") or ())
             if 0 <= at < len(shown):
-                said = {"Tags": list(familiar_names(each)) or None, "Comment": str(its.get("comment") or "")}
-                shown[at] = {**shown[at], "Id": f"sha256:{each.id}", **said}
+                known = {"Tags": list(familiar_names(each)) or None, "Comment": str(its.get("comment") or "")}
+                shown[at] = {**shown[at], "Id": f"sha256:{each.id}", **known}
         return shown
 
 
 def made_of(raw: Mapping[str, Any]) -> Mapping[str, str]:
-    """The container that an image was made of by hand, and that one's image; "" for others."""
+    """Return the container that an image was committed from, and that container's image. Both are empty for other
+    images."""
     comment = str((raw.get("history") or [{}])[-1].get("comment") or "")
     found = re.search(rf"{OF_CONTAINER}(\w+);(?: on (\S+);)?", comment)
     container, parent = found.groups("") if found is not None else ("", "")

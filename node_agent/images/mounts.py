@@ -1,4 +1,4 @@
-"""Mounts of images for the tasks here: each is held by a working container of buildah's, which outlives this agent."""
+"""Mount images for the node's tasks. Each mount is held by a buildah working container, which outlives the agent."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from pyswarm.concurrency import SingleFlight
 from pyswarm.errors import Invalid, PyswarmError
 
 _HOLDER = "pyswarm-"
-"""Prefix of the working containers that hold an image's mount and keep it from being removed."""
+"""The name prefix of the working containers that hold an image's mount and keep the image from being removed."""
 _ID_LENGTH = 40
 
 
@@ -25,18 +25,18 @@ class Holders:
         self._mounted: dict[str, Path] = {}
         self._mounting = SingleFlight[str, Path]()
         self.released: dict[str, float] = {}
-        """When tasks here last used an image, since this agent started."""
+        """When each image was last used by a task, since this agent started."""
 
     async def used(self) -> Collection[str]:
-        """Ids of the images that are mounted, or about to be."""
+        """Return the ids of the images that are mounted or being mounted."""
         return {*(await self._holders()).values(), *self._mounting.keys}
 
     async def end(self) -> None:
         await self._mounting.end()
 
     async def mount(self, image: ImageConfig) -> Path:
-        """See ImagePort. The mount belongs to a working container of buildah's, which outlives this agent
-        and keeps the image from being removed."""
+        """See ImagePort. The mount belongs to a working container, which outlives this agent and keeps the image from
+        being removed."""
         known = self._mounted.get(image.id)
         if known is not None and mounts.is_mount(known):
             return known
@@ -74,7 +74,7 @@ class Holders:
             await self._library.buildah.run("rm", *gone)
 
     async def _holders(self) -> Mapping[str, str]:
-        """Working containers of ours: name to image id."""
+        """Return the image id of each of our working containers, by the container's name."""
         if self._library.store.stamp() is None:
             return {}
         found = json.loads(await self._library.buildah.run("containers", "--json") or "[]") or []

@@ -1,8 +1,7 @@
-"""The names of images: who writes one takes it from every other image.
+"""Image names. Giving a name to one image takes it from any other.
 
-What was made in the cluster is named `localhost/app:1`, what Docker Hub gave `docker.io/library/app:1`, so that it is
-known whether a registry has it. To people both are `app:1`; therefore a store has one of the two.
-"""
+An image built in the cluster is stored as `localhost/app:1` and one from Docker Hub as `docker.io/library/app:1`, which
+records whether a registry has it. Users know both as `app:1`, so a store has only one of the two."""
 
 from __future__ import annotations
 
@@ -19,22 +18,22 @@ from pyswarm.images.references import Reference, familiar, other_spelling
 
 
 class Names:
-    """Gives and moves the names in one store."""
+    """Assigns and moves the names in one store."""
 
     def __init__(self, buildah: Buildah, store: ImageStore, clock: Clock, file: Path) -> None:
         self._buildah = buildah
         self._store = store
         self._clock = clock
         self._file = file
-        """When somebody named an image here, by the name: of several nodes the last word counts."""
+        """Records when a user assigned each name. Among several nodes, the latest assignment wins."""
 
     async def give(self, image_id: str, name: str) -> None:
-        """Name an image as somebody has asked; whatever had the name has lost it."""
+        """Give an image a name on a user's request. Any other image loses that name."""
         await self._tag(image_id, name)
         await self.given(name)
 
     async def given(self, *names: str) -> None:
-        """After a command named images so."""
+        """Record that a user's command has assigned these names."""
         await self.settle(*names)
         known = {name: when for name, when in self._times().items() if self._store.named(name) is not None}
         fresh = self._file.with_suffix(".new")
@@ -42,26 +41,27 @@ class Names:
         fresh.replace(self._file)
 
     async def settle(self, *names: str) -> None:
-        """After names were written: take their other spellings out of the store."""
+        """Remove the other spelling of each newly assigned name from the store."""
         for name in names:
             image, other = self._store.named(name), other_spelling(name)
             if image is not None and self._store.named(other) is not None:
-                # To the same image first: with its only name an image would be removed, too.
+                # Move it to this image first: removing another image's only name would delete that image.
                 await self._tag(image.id, other)
                 await self._buildah.run("rmi", other)
 
     async def take_away(self, names: Sequence[str]) -> None:
-        """Leave an image without its last names. buildah would remove it with them: so an empty one gets them first."""
+        """Remove an image's last names but keep the image. buildah would delete it with them, so they move to an empty
+        image first."""
         container = (await self._buildah.run("from", "scratch")).strip()
         empty = (await self._buildah.run("commit", "--quiet", "--rm", container)).split()[-1]
         await self._buildah.run("tag", empty, *names)
         await self._buildah.run("rmi", *names)
 
     async def arrived(self, image_id: str, wanted: Reference, manifest: bytes) -> None:
-        """Name a copy that another node gave by this manifest, unless the name means something here."""
+        """Name an image that another node sent with this manifest, unless the name is already in use on this node."""
         if wanted.tag and not any(map(self._store.named, wanted.local_names)):
             made = wanted.made_name
-            # What a registry has is compressed, what a store keeps is not.
+            # An image from Docker Hub gets Docker Hub's spelling of the name.
             await self._tag(image_id, (is_from_registry(manifest) and other_spelling(made)) or made)
 
     async def _tag(self, image_id: str, name: str) -> None:
@@ -70,7 +70,7 @@ class Names:
             await self._buildah.run("tag", image_id, name)
 
     def since(self, image: StoredImage, name: str) -> float:
-        """Since when the name means the image, as far as it is known here."""
+        """Return since when the image has had the name, as far as this node knows."""
         return max(image.created, self._times().get(name, 0.0))
 
     def _times(self) -> Mapping[str, float]:
@@ -81,13 +81,13 @@ class Names:
 
 
 def familiar_names(image: StoredImage) -> tuple[str, ...]:
-    """An image's tags as docker shows them."""
+    """Return an image's tags as Docker shows them."""
     return tuple(dict.fromkeys(familiar(name) for name in image.names if "@" not in name))
 
 
 def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, bytes] | None = None) -> bool:
-    """Whether the reference means the image as something that was made in the cluster, not had from a registry. A
-    digest says so itself, with the image's manifests at hand."""
+    """Return whether the reference names the image as one built in the cluster, not one from a registry. For a digest
+    this is read from the image's `manifests`, if they are given."""
     if wanted.digest and manifests is not None:
         return wanted.digest in manifests and not is_from_registry(manifests[wanted.digest])
     name = wanted.made_name
@@ -95,7 +95,7 @@ def made_here(image: StoredImage, wanted: Reference, manifests: Mapping[str, byt
 
 
 def meant(image: StoredImage, reference: Reference) -> Sequence[str]:
-    """The image's names that a reference means."""
+    """Return the image's names that a reference matches."""
     if reference.digest:
         return [name for name in image.names if name == reference.pull_name]
     return [name for name in reference.local_names if name in image.names]

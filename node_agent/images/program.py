@@ -1,4 +1,4 @@
-"""Running buildah: its environment independent of the host's, its output by lines, its errors in its words."""
+"""Run buildah independently of the machine's configuration, stream its output by lines, and raise its errors."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from pyswarm.images.access import RegistryAccess
 from pyswarm.images.references import insecure as is_insecure
 
 Progress = Callable[[str], None]
-"""Gets each line that a long command prints."""
+"""Receives each line that a long-running command prints."""
 
 _CONTROL = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 _WIDTH = 200
-"""Columns of the terminal that progress bars are drawn on."""
+"""The width of the terminal that buildah draws progress bars on."""
 _ERROR = "Error: "
 _STOP_TIMEOUT = 10.0
 _LOG_LINE = re.compile(r'time="[^"]*" level=(\w+) msg="(.*)"\Z')
 
 
 class Buildah:
-    """The program over one store."""
+    """The buildah binary, bound to one store."""
 
     def __init__(self, paths: Paths, access: RegistryAccess) -> None:
         self.root = paths.state / "images"
@@ -43,7 +43,7 @@ class Buildah:
         self._environment: dict[str, str] | None = None
 
     def prepare(self) -> dict[str, str]:
-        """Write the configuration files that make buildah independent of the host's, once."""
+        """Write buildah's configuration files on the first call, and return its environment."""
         if self._environment is not None:
             return self._environment
         for directory in (self.root, self.conf, self.tmp, self.runroot):
@@ -65,14 +65,14 @@ class Buildah:
 
     @contextmanager
     def scratch(self, purpose: str) -> Generator[Path]:
-        """A directory beside the store, gone at the end of the block."""
+        """Yield a temporary directory next to the store."""
         self.prepare()
         with tempfile.TemporaryDirectory(dir=self.tmp, prefix=f"{purpose}-") as path:
             yield Path(path)
 
     def trusting(self, insecure_registries: Sequence[str], directory: Path) -> dict[str, str]:
-        """The environment of a command that speaks to these registries without verified TLS, too; its configuration
-        is written into `directory`."""
+        """Return the environment for a command that may also contact these registries without verified TLS. Its
+        configuration is written into `directory`."""
         registries = directory / "registries.conf"
         registries.write_text(
             _registries_conf((*self._access.insecure, *insecure_registries), self._access.mirrors)
@@ -89,14 +89,14 @@ class Buildah:
         return [program, *flags, command, *policy, *runtime, *arguments]
 
     def _runtime(self) -> Sequence[str]:
-        """runc by its path: a host's default may be a runtime that its cgroups do not suit."""
+        """Name runc by its path, because the machine's default runtime may not work with its cgroups."""
         runc = shutil.which("runc")
         if runc is None:
             raise MissingProgram("runc", "runc", "it runs the steps of this build")
         return (f"--runtime={runc}",)
 
     def _policy(self) -> Sequence[str]:
-        """The machine's signature policy is honoured; without one everything is accepted, as docker does."""
+        """Use the machine's signature policy. Without one, every image is accepted, as in Docker."""
         if Path("/etc/containers/policy.json").exists():
             return ()
         policy = self.conf / "policy.json"
@@ -113,9 +113,9 @@ class Buildah:
         environment: Mapping[str, str] | None = None,
         bars: bool = False,
     ) -> str:
-        """Run buildah; returns its standard output. Invalid with its own reason when it fails. When
-        cancelled, buildah is killed. `complain` hears what comes by standard error, `progress` unless it is given; with
-        `bars` of the bytes that were copied, too."""
+        """Run buildah and return its standard output. Raises Invalid with buildah's reason. Cancelling kills buildah.
+
+        Standard error goes to `complain`, or else to `progress`. With `bars` it includes the number of bytes copied."""
         environment = environment or self.prepare()
         with closing(_Terminal()) if bars else nullcontext() as terminal:
             process = await asyncio.create_subprocess_exec(
@@ -130,7 +130,7 @@ class Buildah:
                 errors = await terminal.output() if terminal is not None else process.stderr
                 assert errors is not None
                 told = complain or progress
-                told = _news(told) if bars and told is not None else told
+                told = _only_changes(told) if bars and told is not None else told
                 output, complaints = await asyncio.gather(
                     _lines(process.stdout, progress), _lines(errors, told)
                 )
@@ -143,7 +143,7 @@ class Buildah:
         return "\n".join(output)
 
     async def make_image(self, command: str, *arguments: str) -> str:
-        """`run` a command that prints an image's id last; returns that."""
+        """Run a command whose last line is an image id, and return that id."""
         output = await self.run(command, *arguments)
         return output.strip().splitlines()[-1].removeprefix("sha256:")
 
@@ -174,7 +174,7 @@ def _kill_steps(pid: int) -> bool:
 
 
 class _Terminal(asyncio.Protocol):
-    """A terminal to write to: on one buildah says how far each blob is."""
+    """A pseudo-terminal. buildah reports the progress of each blob only on a terminal."""
 
     def __init__(self) -> None:
         self._ours, self.end = pty.openpty()
@@ -183,7 +183,7 @@ class _Terminal(asyncio.Protocol):
         self._transport: asyncio.BaseTransport | None = None
 
     async def output(self) -> asyncio.StreamReader:
-        """What is written from now on by those who have the other end, until the last of them has closed it."""
+        """Return a stream of everything written to the terminal, which ends when its last writer closes it."""
         os.close(self.end)
         self.end = -1
         source = os.fdopen(self._ours, "rb", buffering=0)
@@ -194,7 +194,7 @@ class _Terminal(asyncio.Protocol):
         self._reader.feed_data(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        del exc  # a terminal ends with an error
+        del exc  # reading a closed terminal always gives an error
         self._reader.feed_eof()
 
     def close(self) -> None:
@@ -206,8 +206,8 @@ class _Terminal(asyncio.Protocol):
             os.close(self.end)
 
 
-def _news(progress: Progress) -> Progress:
-    """Bars are drawn again and again: tell those that say something new."""
+def _only_changes(progress: Progress) -> Progress:
+    """Filter progress bars, which are redrawn constantly, so that only changed ones are passed on."""
     last: dict[tuple[str, ...], str] = {}
 
     def tell(line: str) -> None:
@@ -221,8 +221,7 @@ def _news(progress: Progress) -> Progress:
 
 
 async def _lines(stream: asyncio.StreamReader, progress: Progress | None) -> Sequence[str]:
-    """The lines of a stream, each given to `progress` as it comes, but for the error that `run` raises; long lines are
-    cut into pieces."""
+    """Read a stream's lines. Each goes to `progress` as it arrives, except for the error that `run` raises."""
     lines: list[str] = []
     rest = b""
     while chunk := await stream.read(65536):
@@ -239,15 +238,15 @@ async def _lines(stream: asyncio.StreamReader, progress: Progress | None) -> Seq
 
 
 def _readable(line: str) -> str:
-    """A log line of buildah's as plain text."""
+    """Convert one of buildah's log lines to plain text."""
     match = _LOG_LINE.match(line)
     return f"{match.group(1)}: {match.group(2)}" if match else line
 
 
 def _failure(command: str, code: int, complaints: Sequence[str]) -> PyswarmError:
-    """buildah's own reason: the text from its last `Error:` on."""
+    """Return the error for a failed command, with buildah's output from its last `Error:` on."""
     if code < 0:
-        return Fatal(f"buildah {command} was ended by signal {-code}")
+        return Fatal(f"buildah {command} was killed by signal {-code}")
     start = max((n for n, line in enumerate(complaints) if line.startswith(_ERROR)), default=None)
     told = complaints[start:] if start is not None else [line for line in complaints if line][-3:]
     text = " ".join(line.strip().removeprefix(_ERROR) for line in told if line.strip())

@@ -1,4 +1,4 @@
-"""Having an image: from this node's store, its registry or another node, as the pull policy says."""
+"""Provide an image according to its pull policy: from this node's store, its registry or another node."""
 
 from __future__ import annotations
 
@@ -26,23 +26,23 @@ from pyswarm.images.references import parse
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
 _DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
-"""Policies under which an image that is here is not asked for again."""
+"""The policies under which an image in the store is not pulled again."""
 _FRESH = {"daily": _DAY, "weekly": 7 * _DAY}
 
 
 @dataclass(frozen=True, slots=True)
 class Pulled:
-    """What a pull has led to."""
+    """The result of a pull."""
 
     id: str
     digest: str
     """The digest in the registry."""
     newer: bool
-    """Whether the name meant another image here before, or none."""
+    """Whether the name stood for another image, or for none, before the pull."""
 
 
 Fetch = Callable[[str], AsyncGenerator[Piece]]
-"""Asks the managers for a copy of an image, by its reference with a digest; raises NotFound when no node has it."""
+"""Asks the managers for a copy of an image, given a reference with a digest. Raises NotFound if no node has it."""
 
 
 class Pulls:
@@ -50,7 +50,7 @@ class Pulls:
         self._library = library
         self._pulled_file = library.buildah.conf / "pulled.json"
         self.fetch: Fetch | None = None
-        """Where images come from that no registry has; None: from nowhere."""
+        """Fetches images from other nodes; None while there is no connection to a manager."""
         self._answers: dict[str, tuple[tuple[int, int, int] | None, ImageConfig]] = {}
         self._pulls = SingleFlight[str, None]()
 
@@ -58,7 +58,7 @@ class Pulls:
         await self._pulls.end()
 
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
-        """See ImagePort. Policies are Compose's; a reference with a digest is never pulled twice."""
+        """See ImagePort. The policies are Compose's. A reference with a digest is never pulled twice."""
         if policy in _LAZY:
             answer = self._answers.get(reference)
             if answer is not None and answer[0] == self._library.store.stamp():
@@ -102,7 +102,7 @@ class Pulls:
         return self._library.clock.now() - self.pull_times().get(reference, 0.0) >= max_age(policy)
 
     async def _pull_or_fetch(self, reference: str, auth: str) -> None:
-        """From the registry; from another node when the registry does not give it."""
+        """Pull from the registry. If that fails, fetch a pinned image from another node."""
         try:
             await self._pulls.do(
                 f"{reference} {auth}", lambda: self._pull(reference, decode_header(auth), None)
@@ -113,7 +113,10 @@ class Pulls:
             try:
                 await self._fetch_once(reference)
             except PyswarmError as error:
-                raise Invalid(f"{refusal}; nor does another node give it: {error}") from error
+                raise Invalid(
+                    f"{refusal}; nor does another node give it: {error}. If it was built in the cluster, deploy the "
+                    "stack again or use `pyswarm image load`"
+                ) from error
 
     async def _fetch_once(self, reference: str) -> None:
         await self._pulls.do(f"fetch {reference}", lambda: self._fetch(reference))
@@ -127,7 +130,8 @@ class Pulls:
         platform: str = "",
         bars: bool = False,
     ) -> Pulled:
-        """Bring an image up to what the registry has. Raises as `Registry.published`, before there is any progress."""
+        """Update an image from its registry. The errors of `Registry.published` are raised before any progress is
+        reported."""
         wanted, before = parse(reference), self._library.store.find(reference)
         credentials = decode_header(auth)
         digest = await asyncio.to_thread(self._library.registry(wanted, credentials).published, wanted)
@@ -168,7 +172,7 @@ class Pulls:
         self._note_pull(reference)
 
     async def _fetch(self, reference: str) -> None:
-        """Get an image from another node, by its digest, and give it the name that it is asked for by."""
+        """Fetch an image from another node by its digest, and give it the requested name."""
         wanted = parse(reference)
         if self.fetch is None:
             raise Unavailable("this node is not connected to a manager")
@@ -212,7 +216,7 @@ def _check_platform(digest: str, manifests: Mapping[str, bytes]) -> None:
 
 
 def max_age(policy: str) -> float:
-    """How old, in seconds, a pull may be under Compose's `daily`, `weekly` and `every_<duration>`."""
+    """Return the maximum age of a pull in seconds for Compose's `daily`, `weekly` and `every_<duration>`."""
     if policy in _FRESH:
         return _FRESH[policy]
     match = _EVERY.match(policy)
@@ -226,8 +230,8 @@ def max_age(policy: str) -> float:
 
 
 def _from_nodes_first(reference: str, policy: str) -> bool:
-    """Whether the cluster's nodes are asked before a registry is: where the name does not say which registry,
-    it may be of an image that was built here; and what another node has need not cross the internet again."""
+    """Return whether to ask the other nodes before a registry. A name without a registry may be that of an image built
+    in the cluster, and an image that another node has need not be downloaded again."""
     if "@" not in reference or policy == "never":
         return False
     return policy == "build" or parse(reference).made_name.startswith("localhost/")

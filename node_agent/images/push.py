@@ -1,4 +1,4 @@
-"""Pushing an image to the registry in its name."""
+"""Push an image to the registry that its name points to."""
 
 from __future__ import annotations
 
@@ -24,8 +24,7 @@ class Pushes:
         progress: Progress | None = None,
         bars: bool = False,
     ) -> str:
-        """Push an image to the registry in its name; returns the digest it has there, by which it is found here from
-        now on, too."""
+        """Push an image and return its digest in the registry. From then on the store also finds it by that digest."""
         wanted, image = parse(reference), self._library.get(reference)
         credentials = decode_header(auth)
         with (
@@ -57,7 +56,7 @@ class Pushes:
 
 
 def _not_pushed(wanted: Reference, reference: str, reason: str) -> PyswarmError:
-    """What buildah says of a refusal names every step that led there; the last one is the registry's."""
+    """Return the error for a failed push. Of a refusal only the last part is kept, which is the registry's own text."""
     if "unauthorized" not in reason and "denied" not in reason:
         return Invalid(f"cannot push image {reference}: {reason}")
     host, words = wanted.domain, reason.rpartition(": ")[2]

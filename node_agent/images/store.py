@@ -1,8 +1,7 @@
-"""Reading the image store's own files, so that a look costs a stat(2) and no process.
+"""Read the image store's files directly, so that a lookup costs one stat(2) and no process.
 
-The files are containers-storage's: `overlay-images/images.json`, `overlay-layers/layers.json` and one file
-per manifest and configuration; they are replaced atomically, so that no lock is needed to read them.
-"""
+The files are those of containers-storage: `overlay-images/images.json`, `overlay-layers/layers.json`, and one file per
+manifest and configuration. They are replaced atomically, so reading needs no lock."""
 
 from __future__ import annotations
 
@@ -24,7 +23,7 @@ from pyswarm.specs import Healthcheck
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.-]+\Z")
 _MANIFEST = "manifest-"
 MANIFEST_LIMIT = 4 * 1024 * 1024
-"""Bytes of a manifest or index, as registries limit them."""
+"""The largest manifest or index in bytes, as in registries."""
 VARIANT = "localhost/pyswarm-variant:"
 """The prefix of the hidden names that `node_agent.images.stripping` gives."""
 _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
@@ -32,22 +31,22 @@ _CACHE_NAME = re.compile(r"[0-9a-f]{64}-tmp:latest\Z")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredImage:
-    """One record of the store."""
+    """An image's record in the store."""
 
     id: str
     digest: str
     digests: tuple[str, ...]
-    """Of every manifest and index under which it was pulled or built."""
+    """The digest of every manifest and index under which the image was pulled or built."""
     names: tuple[str, ...]
     created: float
     layer: str
     """The topmost layer; "" for an image without layers."""
     cache: bool
-    """A step that `build` keeps for the next build; docker hides those."""
+    """Whether the image is build cache, which Docker does not list."""
 
 
 def unix_time(text: str) -> float:
-    """Of RFC 3339; 0 for what is no time."""
+    """Parse an RFC 3339 time; 0 if it is malformed."""
     try:
         return parse_rfc3339(text)
     except Invalid:
@@ -74,11 +73,11 @@ def _record(entry: Mapping[str, Any]) -> StoredImage:
 
 
 class ImageStore:
-    """The store below one root directory. Keeps what it read until a file changes."""
+    """The store in one root directory. What it has read is cached until the file changes."""
 
     def __init__(self, root: Path, kept: Path) -> None:
-        """`kept` is a directory of manifests, each named by the image's id and its own digest, under which
-        the image is to be found too (see `node_agent.images.transfer`)."""
+        """`kept` is a directory of additional manifests by whose digests images are found (see
+        `node_agent.images.transfer`). Each file is named after the image's id and its own digest."""
         self._kept = kept
         self._root = root
         self._images_file = root / "overlay-images" / "images.json"
@@ -92,7 +91,7 @@ class ImageStore:
         self._configs: dict[str, Mapping[str, Any]] = {}
 
     def stamp(self) -> tuple[int, int, int] | None:
-        """Changes whenever the list of images does; None while there is no store."""
+        """Return a value that changes whenever the list of images does; None while there is no store."""
         try:
             found = self._images_file.stat()
         except FileNotFoundError:
@@ -100,7 +99,7 @@ class ImageStore:
         return (found.st_mtime_ns, found.st_ino, found.st_size)
 
     def images(self) -> Sequence[StoredImage]:
-        """All images, newest first."""
+        """Return all images, newest first."""
         stamp = self.stamp()
         if stamp != self._stamp:
             self._load(stamp)
@@ -130,7 +129,7 @@ class ImageStore:
     # ------------------------------------------------------------------------------ manifests
 
     def _kept_digests(self) -> Mapping[str, Sequence[str]]:
-        """Image id -> digests of the manifests that are kept for it."""
+        """Return the digests of the additional manifests, by image id."""
         found: dict[str, list[str]] = {}
         if self._kept.is_dir():
             for path in sorted(self._kept.iterdir()):
@@ -139,7 +138,7 @@ class ImageStore:
         return found
 
     def manifests(self, image: StoredImage) -> Mapping[str, bytes]:
-        """The image's manifests and indexes by their digests, as they were when it came here."""
+        """Return the image's original manifests and indexes, by digest."""
         directory = self._images_file.parent / image.id
         files = {digest: directory / _file_name(_MANIFEST + digest) for digest in image.digests}
         for digest in self._kept_digests().get(image.id, ()):
@@ -147,8 +146,8 @@ class ImageStore:
         return {digest: path.read_bytes() for digest, path in sorted(files.items()) if path.is_file()}
 
     def keep(self, image_id: str, manifests: Mapping[str, bytes]) -> None:
-        """Keep these manifests for an image, so that it is found by their digests; those of images that are
-        gone are deleted."""
+        """Store additional manifests for an image, so that it is found by their digests. Those of deleted images are
+        removed."""
         self._kept.mkdir(mode=0o700, exist_ok=True)
         for digest, data in manifests.items():
             path = self._kept_file(image_id, digest)
@@ -165,7 +164,7 @@ class ImageStore:
         return self._kept / f"{image_id}-{digest.removeprefix('sha256:')}"
 
     def written(self, container: str) -> Path:
-        """Where a working container of buildah's keeps what is written into it."""
+        """Return the upper directory of a buildah working container."""
         entries = _load_list(self._root / "overlay-containers" / "containers.json")
         layer = next((str(each["layer"]) for each in entries if container in (each.get("names") or ())), "")
         if not layer:
@@ -173,12 +172,12 @@ class ImageStore:
         return self._root / "overlay" / layer / "diff"
 
     def named(self, name: str) -> StoredImage | None:
-        """The image that has this name in the store."""
+        """Return the image with exactly this stored name."""
         self.images()
         return self._by_name.get(name)
 
     def find(self, text: str) -> StoredImage | None:
-        """The image that a reference, a digest, an id or the beginning of one names."""
+        """Return the image with this reference, digest, id or id prefix."""
         self.images()
         if text not in self._found:
             image = self._search(text)
@@ -209,7 +208,7 @@ class ImageStore:
         return matches[0] if matches else None
 
     def raw_config(self, image: StoredImage) -> Mapping[str, Any]:
-        """The image's OCI configuration as JSON."""
+        """Return the image's OCI configuration as parsed JSON."""
         if image.id not in self._configs:
             path = self._images_file.parent / image.id / _file_name(f"sha256:{image.id}")
             try:
@@ -222,7 +221,7 @@ class ImageStore:
         return self._configs[image.id]
 
     def ancestors(self, image: StoredImage) -> Sequence[StoredImage]:
-        """The images that it was built on, step by step, as far as they are here; the nearest first."""
+        """Return the images in the store that this one was built on, nearest first."""
         found: list[StoredImage] = []
         while (id := self.raw_config(image).get("parent")) and (
             parent := self._whole_ids.get(id)
@@ -231,12 +230,12 @@ class ImageStore:
         return found
 
     def config(self, image: StoredImage) -> ImageConfig:
-        """What the agent needs of the configuration."""
+        """Return the part of the configuration that the agent needs."""
         return to_image_config(image.id, image.digest or f"sha256:{image.id}", self.raw_config(image))
 
     def layers(self, images: Iterable[StoredImage]) -> Mapping[str, int]:
-        """Bytes of each layer that these images have, by the layer's id: what several share is there once. Of one
-        image the topmost comes first."""
+        """Return the size in bytes of each layer of these images, by layer id. A shared layer appears once, and an
+        image's topmost layer comes first."""
         layers = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
         return {
             layer: int(layers[layer].get("diff-size") or 0)
@@ -246,7 +245,7 @@ class ImageStore:
 
 
 def _lower(layer: str, layers: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
-    """A layer and those below it."""
+    """Yield a layer and the layers below it."""
     while layer in layers:
         yield layer
         layer = str(layers[layer].get("parent") or "")
@@ -263,12 +262,12 @@ def _load_list(path: Path) -> Sequence[Mapping[str, Any]]:
 
 
 def _file_name(key: str) -> str:
-    """How containers-storage names the file of a big-data item."""
+    """Return the file name that containers-storage gives to a big-data item."""
     return key if _PLAIN_NAME.match(key) else "=" + base64.b64encode(key.encode()).decode()
 
 
 def to_image_config(image_id: str, digest: str, raw: Mapping[str, Any]) -> ImageConfig:
-    """An OCI or Docker image configuration as the agent's own value."""
+    """Convert an OCI or Docker image configuration."""
     config = cast("Mapping[str, Any]", raw.get("config") or {})
     return ImageConfig(
         id=image_id,

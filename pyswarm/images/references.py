@@ -1,4 +1,4 @@
-"""Image references as Docker reads them: `nginx` is `docker.io/library/nginx:latest`. Pure."""
+"""Parse image references as Docker does: `nginx` is `docker.io/library/nginx:latest`. Pure."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from pyswarm.errors import Invalid
 
 HUB_DOMAIN = "docker.io"
-"""The registry of a reference that names none."""
+"""The default registry."""
 HUB_INDEX, HUB_HOST = "index.docker.io", "registry-1.docker.io"
-"""Its other names: where it is searched, and where it serves images."""
+"""Docker Hub's hosts for searching and for serving images."""
 
 _PATH = re.compile(r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*(?:/[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*)*\Z")
 _TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}\Z")
@@ -23,14 +23,14 @@ _ID = re.compile(r"(?:sha256:)?([0-9a-f]{12,64})\Z")
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """A reference taken apart. `tag` is "" when only a digest was given, else `latest` by default."""
+    """A parsed reference. `tag` is "" if only a digest was given; otherwise it defaults to `latest`."""
 
     domain: str
     path: str
     tag: str
     digest: str
     explicit_domain: bool
-    """False where `docker.io` was filled in."""
+    """False if `docker.io` was filled in."""
 
     @property
     def repository(self) -> str:
@@ -38,17 +38,17 @@ class Reference:
 
     @property
     def registry_host(self) -> str:
-        """Host (and port) that serves the registry API."""
+        """The host and port that serve the registry API."""
         return serving_host(self.domain)
 
     @property
     def pull_name(self) -> str:
-        """What a registry is asked for: by digest alone where there is one."""
+        """The name to request from a registry: only the digest if there is one, otherwise the tag."""
         return f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
 
     @property
     def made_name(self) -> str:
-        """What the store calls an image that was made in the cluster and is known to people by this reference."""
+        """The name in the store of an image that was built in the cluster under this reference."""
         return other_spelling(self._stored_name) if self.domain == HUB_DOMAIN else self._stored_name
 
     @property
@@ -57,23 +57,23 @@ class Reference:
 
     @property
     def local_names(self) -> Sequence[str]:
-        """Names under which the store may hold it, the likeliest first."""
+        """The names under which the store may hold the image, most likely first."""
         names = (self.made_name, self._stored_name)
         return tuple(dict.fromkeys(names[::-1] if self.explicit_domain else names))
 
 
 def normal_domain(host: str) -> str:
-    """The one name of a registry that has several."""
+    """Return the canonical name of a registry that has several."""
     return HUB_DOMAIN if host in (HUB_INDEX, HUB_HOST) else host
 
 
 def serving_host(domain: str) -> str:
-    """Host (and port) that serves the API of the registry with this name."""
+    """Return the host and port that serve a registry's API."""
     return HUB_HOST if domain == HUB_DOMAIN else domain
 
 
 def other_spelling(name: str) -> str:
-    """`localhost/app:1` for `docker.io/library/app:1`, and the other way round; "" for names of other registries."""
+    """Convert between `localhost/app:1` and `docker.io/library/app:1`. Returns "" for a name in any other registry."""
     domain, _, path = name.partition("/")
     if domain == HUB_DOMAIN:
         return f"localhost/{path.removeprefix('library/')}"
@@ -83,7 +83,7 @@ def other_spelling(name: str) -> str:
 
 
 def parse(text: str) -> Reference:
-    """Take a reference apart; Invalid in the words of the docker command when it is not one."""
+    """Parse a reference. Raises Invalid with Docker's error text."""
     name, _, digest = text.partition("@")
     if digest and not _DIGEST.match(digest):
         raise Invalid(
@@ -106,7 +106,7 @@ def parse(text: str) -> Reference:
 
 
 def registry_of(image: str) -> str:
-    """The domain of the registry that an image's name means."""
+    """Return the domain of an image's registry; "" if the reference is invalid."""
     try:
         return parse(image).domain
     except Invalid:
@@ -114,18 +114,18 @@ def registry_of(image: str) -> str:
 
 
 def is_digest(text: str) -> bool:
-    """Whether it is `sha256:` (or `sha512:`) and as many digits as belong to it."""
+    """Return whether the text is a complete sha256 or sha512 digest."""
     return _DIGEST.match(text) is not None
 
 
 def image_id(text: str) -> str:
-    """The hexadecimal id, or its beginning, if `text` can be one; else ""."""
+    """Return the text as a hexadecimal image id or id prefix; "" if it cannot be one."""
     match = _ID.match(text)
     return match.group(1) if match else ""
 
 
 def familiar(name: str) -> str:
-    """A stored name as docker shows it: without `docker.io/library/` or `localhost/`."""
+    """Return a stored name as Docker shows it, without `docker.io/library/` or `localhost/`."""
     for prefix in ("docker.io/library/", "docker.io/", "localhost/"):
         if name.startswith(prefix):
             return name.removeprefix(prefix)
@@ -139,8 +139,8 @@ def _host_of(domain: str) -> str:
 
 
 def insecure(domain: str, allowed: Sequence[str]) -> bool:
-    """Whether the registry may be spoken to without verified TLS: loopback addresses (as Docker has it),
-    and the hosts, host:ports and networks (CIDR) in `allowed`."""
+    """Return whether a registry may be contacted without verified TLS. That holds for loopback addresses, as in Docker,
+    and for the hosts, host:port pairs and CIDR networks in `allowed`."""
     host = _host_of(domain)
     if domain in allowed or host in allowed or host == "localhost":
         return True
@@ -153,7 +153,7 @@ def insecure(domain: str, allowed: Sequence[str]) -> bool:
 
 
 def tagged(reference: str) -> str:
-    """An image reference with docker's default tag."""
+    """Return the reference with the tag `latest` if it has neither a tag nor a digest."""
     if "@" in reference or ":" in reference.rpartition("/")[2]:
         return reference
     return f"{reference}:latest"

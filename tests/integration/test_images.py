@@ -289,7 +289,7 @@ async def test_save_and_load(lab: Lab, images: Images) -> None:
         "services are pinned to the former digest"
     )
     assert f"demo:1@{await images.resolve('demo:1')}" == pinned, "and are not changed by the next deploy"
-    with pytest.raises(Invalid, match="no archive of images"):
+    with pytest.raises(Invalid, match="not an archive of images"):
         (lab.directory / "bad.tar").write_bytes(b"nothing")
         await images.load(lab.directory / "bad.tar")
 
@@ -538,7 +538,7 @@ async def test_import(lab: Lab, images: Images) -> None:
     assert (await images.history("root:1"))[0]["Comment"] == "from a file"
     bare = await images.take(root, ImageMetadata())
     assert (await images.inspect(bare))["RepoTags"] == []
-    with pytest.raises(Invalid, match="no archive of files"):
+    with pytest.raises(Invalid, match="not an archive of files"):
         await images.take(lab.context / "Dockerfile", ImageMetadata())
 
 
