@@ -154,7 +154,7 @@ RUN exit 1
     assert list((lab.paths.run / "auth").iterdir()) == [], "secret values of a build are gone"
     with pytest.raises(Invalid, match="no file"):
         await images.build(
-            BuildImage(context=".", secrets=(BuildSecret(id="x", source="/nope"),)), lines.append
+            BuildImage(context=str(lab.context), secrets=(BuildSecret(id="x", source="/nope"),)), print
         )
 
 
