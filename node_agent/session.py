@@ -365,11 +365,13 @@ class Session:
         await asked.wait()
         raise Unavailable(self._anew)
 
-    async def fetch_image(self, reference: str) -> AsyncGenerator[tuple[str, bytes]]:
+    async def fetch_image(
+        self, reference: str, have: Sequence[str] = ()
+    ) -> AsyncGenerator[tuple[str, bytes]]:
         """A copy of an image from a node that has it, as pieces of named files. NotFound when none has it,
         Unavailable while no manager is connected."""
         stub, session = self._connection()
-        request = FetchImageRequest(session_id=session, reference=reference)
+        request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have))
         # `stream` is a generator, though it promises less: closed when the reader stops early.
         pieces = cast("AsyncGenerator[ImagePiece]", stub.stream("Dispatcher.FetchImage", request))
         async with aclosing(pieces):

@@ -33,15 +33,19 @@ class ImageRelay:
         self._broker = broker
         self._turns = asyncio.Semaphore(RELAYS)
 
-    async def copy(self, reference: str, node_id: str) -> AsyncGenerator[ImagePiece]:
-        """Yield the pieces of an image that a task on `node_id` needs. Raises PermissionDenied if no such task needs
-        it, and NotFound if none of the likely nodes provides it."""
+    async def copy(
+        self, reference: str, node_id: str, have: tuple[str, ...] = ()
+    ) -> AsyncGenerator[ImagePiece]:
+        """Yield the pieces of an image that a task on `node_id` needs, without the layers in `have`. Raises
+        PermissionDenied if no such task needs it, and NotFound if none of the likely nodes provides it."""
         nodes = await self._controller.read(lambda view: holders(view, reference, node_id))
         async with self._turns:
             for holder in nodes:
                 began = False
                 try:
-                    async with contextlib.aclosing(self._from(holder, reference)) as pieces:
+                    async with contextlib.aclosing(
+                        self._from(holder, CopyImage(reference=reference, have=have))
+                    ) as pieces:
                         async for piece in pieces:
                             began = True
                             yield piece
@@ -51,8 +55,8 @@ class ImageRelay:
                         raise
         raise NotFound(f"no other node has the image {reference}")
 
-    async def _from(self, holder: str, reference: str) -> AsyncGenerator[ImagePiece]:
-        command = CopyImage(reference=reference).command(holder, eof=False)
+    async def _from(self, holder: str, request: CopyImage) -> AsyncGenerator[ImagePiece]:
+        command = request.command(holder, eof=False)
         async with self._broker.ask(holder, Demand(id="", command=command), DEPTH) as conversation:
             async for answer in conversation.answers():
                 reply = answer.reply

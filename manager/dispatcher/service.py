@@ -475,7 +475,9 @@ class Dispatcher:
     async def fetch_image(self, request: FetchImageRequest, peer: Peer) -> AsyncIterator[ImagePiece]:
         """Yield a copy of an image that one of the node's tasks needs, from a node that has it."""
         self._session(request.session_id, peer)
-        async with contextlib.aclosing(self._relay.copy(request.reference, peer.node_id)) as pieces:
+        async with contextlib.aclosing(
+            self._relay.copy(request.reference, peer.node_id, request.have)
+        ) as pieces:
             async for piece in pieces:
                 yield piece
 

@@ -181,7 +181,7 @@ class ImageCommands:
     # ------------------------------------------------------------------------------ archives
 
     async def _copy(self, asked: ask.CopyImage, exchange: Exchange) -> ask.Nothing:
-        async with aclosing(self._images.export(asked.reference)) as copy:
+        async with aclosing(self._images.export(asked.reference, frozenset(asked.have))) as copy:
             async for name, data in copy:
                 await exchange.send(data, name)
         return {}

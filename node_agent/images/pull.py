@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -24,6 +24,7 @@ from pyswarm.errors import Invalid, PyswarmError, Unavailable
 from pyswarm.images.references import parse
 
 _EVERY = re.compile(r"every_(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?\Z")
+_MOST_LAYERS_NAMED = 2_000
 _DAY = 86_400.0
 _LAZY = ("", "missing", "if_not_present", "never", "build")
 """The policies under which an image in the store is not pulled again."""
@@ -41,8 +42,9 @@ class Pulled:
     """Whether the name stood for another image, or for none, before the pull."""
 
 
-Fetch = Callable[[str], AsyncGenerator[Piece]]
-"""Asks the managers for a copy of an image, given a reference with a digest. Raises NotFound if no node has it."""
+Fetch = Callable[[str, Sequence[str]], AsyncGenerator[Piece]]
+"""Asks the managers for a copy of an image, given a reference with a digest and the digests of the layers to leave out.
+Raises NotFound if no node has it."""
 
 
 class Pulls:
@@ -176,8 +178,9 @@ class Pulls:
         wanted = parse(reference)
         if self.fetch is None:
             raise Unavailable("this node is not connected to a manager")
+        have = self._library.store.layer_digests()[:_MOST_LAYERS_NAMED]
         with self._library.buildah.scratch("fetch") as work:
-            async with aclosing(self.fetch(reference)) as arriving:
+            async with aclosing(self.fetch(reference, have)) as arriving:
                 manifests = await receive(arriving, work, partial(_check_platform, wanted.digest))
             image_id = await self._library.buildah.make_image("pull", "--policy=always", f"dir:{work}")
         try:

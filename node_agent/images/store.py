@@ -45,6 +45,18 @@ class StoredImage:
     """Whether the image is build cache, which Docker does not list."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Layer:
+    """An unpacked layer in the store."""
+
+    digest: str
+    """Of its uncompressed archive, which has `size` bytes."""
+    size: int
+    directory: Path
+    tar_split: Path
+    """The archive without its files' contents."""
+
+
 def unix_time(text: str) -> float:
     """Parse an RFC 3339 time; 0 if it is malformed."""
     try:
@@ -210,15 +222,42 @@ class ImageStore:
     def raw_config(self, image: StoredImage) -> Mapping[str, Any]:
         """Return the image's OCI configuration as parsed JSON."""
         if image.id not in self._configs:
-            path = self._images_file.parent / image.id / _file_name(f"sha256:{image.id}")
             try:
-                data: Any = json.loads(path.read_bytes())
+                data: Any = json.loads(self.config_bytes(image))
             except (OSError, ValueError) as error:
                 raise Fatal(
                     f"image store is damaged: no configuration of image {image.id[:12]} ({error})"
                 ) from error
             self._configs[image.id] = cast("Mapping[str, Any]", data)
         return self._configs[image.id]
+
+    def config_bytes(self, image: StoredImage) -> bytes:
+        """Return the image's configuration exactly as it is stored. Its digest is the image's id."""
+        return (self._images_file.parent / image.id / _file_name(f"sha256:{image.id}")).read_bytes()
+
+    def layers_of(self, image: StoredImage) -> Sequence[Layer]:
+        """Return an image's layers, lowest first."""
+        records = {str(entry["id"]): entry for entry in _load_list(self._layers_file)}
+        return [
+            Layer(
+                digest=str(records[id].get("diff-digest") or ""),
+                size=int(records[id].get("diff-size") or 0),
+                directory=self._root / "overlay" / id / "diff",
+                tar_split=self._layers_file.with_name(f"{id}.tar-split.gz"),
+            )
+            for id in reversed(list(_lower(image.layer, records)))
+        ]
+
+    def layer_digests(self) -> Sequence[str]:
+        """Return the digests of the uncompressed archives of all complete layers, newest first."""
+        complete = (
+            each for each in _load_list(self._layers_file) if not (each.get("flags") or {}).get("incomplete")
+        )
+        return list(
+            dict.fromkeys(
+                reversed([str(each["diff-digest"]) for each in complete if each.get("diff-digest")])
+            )
+        )
 
     def ancestors(self, image: StoredImage) -> Sequence[StoredImage]:
         """Return the images in the store that this one was built on, nearest first."""

@@ -12,8 +12,7 @@ from collections.abc import Sequence
 
 from node_agent.images.library import Library
 from node_agent.images.store import VARIANT
-
-_MEDIA_TYPE = "application/vnd.docker."
+from node_agent.images.transfer import directory_files
 
 
 def triggers(library: Library, image_id: str) -> Sequence[str]:
@@ -38,35 +37,9 @@ async def stripped(library: Library, image_id: str, *, volumes: bool = False) ->
     data = json.dumps({**raw, "config": kept, "history": history, "parent": f"sha256:{image.id}"}).encode()
     variant = hashlib.sha256(data).hexdigest()
     if library.store.find(variant) is None:
-        sizes = reversed(list(library.store.layers([image]).values()))
-        await _import(library, variant, data, dict(zip(layers, sizes, strict=False)), layers)
+        with library.buildah.scratch("variant") as work:
+            for name, content in directory_files(data, library.store.layers_of(image)).items():
+                (work / name).write_bytes(content)
+            await library.buildah.run("pull", "--policy=always", f"dir:{work}")
+        await library.buildah.run("tag", variant, f"{VARIANT}{variant}")
     return variant
-
-
-async def _import(
-    library: Library, image_id: str, config: bytes, sizes: dict[str, int], layers: Sequence[str]
-) -> None:
-    """Add an image whose layers are all in the store. buildah finds them by their digests and needs no files."""
-    manifest = {
-        "schemaVersion": 2,
-        "mediaType": f"{_MEDIA_TYPE}distribution.manifest.v2+json",
-        "config": {
-            "mediaType": f"{_MEDIA_TYPE}container.image.v1+json",
-            "size": len(config),
-            "digest": f"sha256:{image_id}",
-        },
-        "layers": [
-            {
-                "mediaType": f"{_MEDIA_TYPE}image.rootfs.diff.tar",
-                "size": sizes.get(digest, 0),
-                "digest": digest,
-            }
-            for digest in layers
-        ],
-    }
-    with library.buildah.scratch("variant") as work:
-        (work / "version").write_text("Directory Transport Version: 1.1\n")
-        (work / "manifest.json").write_text(json.dumps(manifest))
-        (work / image_id).write_bytes(config)
-        await library.buildah.run("pull", "--policy=always", f"dir:{work}")
-    await library.buildah.run("tag", image_id, f"{VARIANT}{image_id}")

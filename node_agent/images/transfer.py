@@ -5,17 +5,20 @@ registry has another manifest and digest. The original manifests are therefore s
 one of them has the requested digest; it names the configuration (an index does so through a member); the image's id is
 the digest of that configuration, which lists the digest of every unpacked layer; and buildah checks those on import.
 The receiver keeps the manifests, so that it finds the image by that digest and can pass it on.
+
+The receiver names the layers that it has, and the sender leaves those out. A node older than 0.3.0 sends them all.
 """
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
+import json
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
-from node_agent.images.store import MANIFEST_LIMIT
+from node_agent.images.store import MANIFEST_LIMIT, Layer
 from pyswarm.errors import Invalid
 
 Piece = tuple[str, bytes]
@@ -25,19 +28,33 @@ CHUNK = 256 * 1024
 """Bytes per piece."""
 PROOF = "proof-"
 """The prefix of the names of the original manifests."""
+_DOCKER = "application/vnd.docker."
 MOST_FILES = 1_000
 _FILE = re.compile(r"(?:[0-9a-f]{64}|manifest\.json|version|proof-[0-9]{1,3})\Z")
 
 
-async def pieces(copy: Path, manifests: Iterable[bytes]) -> AsyncGenerator[Piece]:
-    """Yield the manifests, then the files of a `dir:` copy."""
-    for number, manifest in enumerate(manifests):
-        yield f"{PROOF}{number}", manifest
-    for path in sorted(copy.iterdir()):
-        with path.open("rb") as file:
-            yield path.name, b""
-            while data := await asyncio.to_thread(file.read, CHUNK):
-                yield path.name, data
+def directory_files(config: bytes, layers: Sequence[Layer]) -> Mapping[str, bytes]:
+    """Return the files of a `dir:` copy other than its layers. buildah imports such a copy without the files of the
+    layers that are already in its store."""
+    image_id = hashlib.sha256(config).hexdigest()
+    manifest = {
+        "schemaVersion": 2,
+        "mediaType": f"{_DOCKER}distribution.manifest.v2+json",
+        "config": {
+            "mediaType": f"{_DOCKER}container.image.v1+json",
+            "size": len(config),
+            "digest": f"sha256:{image_id}",
+        },
+        "layers": [
+            {"mediaType": f"{_DOCKER}image.rootfs.diff.tar", "size": layer.size, "digest": layer.digest}
+            for layer in layers
+        ],
+    }
+    return {
+        "version": b"Directory Transport Version: 1.1\n",
+        "manifest.json": json.dumps(manifest, separators=(",", ":")).encode(),
+        image_id: config,
+    }
 
 
 async def receive(

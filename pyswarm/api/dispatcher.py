@@ -135,6 +135,8 @@ class FetchImageRequest(Message):
     session_id: str
     reference: str
     """The image reference as in the task, with its digest."""
+    have: tuple[str, ...] = ()
+    """Digests of uncompressed layers that the node already has."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -316,6 +316,8 @@ class CopyImage(NodeRequest[Nothing]):
 
     verb = "image.save"
     reference: str
+    have: tuple[str, ...] = ()
+    """Digests of uncompressed layers to leave out."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

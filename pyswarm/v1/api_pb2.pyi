@@ -706,12 +706,14 @@ class AnswerInput(_message.Message):
     def __init__(self, exec: _Optional[_Union[ExecInputMessage, _Mapping]] = ..., command: _Optional[_Union[NodeCommand, _Mapping]] = ...) -> None: ...
 
 class FetchImageRequest(_message.Message):
-    __slots__ = ("session_id", "reference")
+    __slots__ = ("session_id", "reference", "have")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     REFERENCE_FIELD_NUMBER: _ClassVar[int]
+    HAVE_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     reference: str
-    def __init__(self, session_id: _Optional[str] = ..., reference: _Optional[str] = ...) -> None: ...
+    have: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, session_id: _Optional[str] = ..., reference: _Optional[str] = ..., have: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ImagePiece(_message.Message):
     __slots__ = ("file", "data")

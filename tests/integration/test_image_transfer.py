@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from collections.abc import AsyncGenerator
+import os
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager
 
 import pytest
@@ -12,6 +12,7 @@ import pytest
 from node_agent.images.buildah import Images
 from node_agent.images.pull import Fetch
 from node_agent.images.transfer import Piece
+from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid, NotFound
 from tests.integration.image_lab import Lab, LocalRegistry, built, images, lab, registry
 
@@ -38,7 +39,7 @@ async def test_a_built_image_keeps_its_digest(lab: Lab, images: Images) -> None:
     pinned = f"demo:1@{digest}"
     asked: list[str] = []
 
-    def fetch(reference: str) -> AsyncGenerator[Piece]:
+    def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         asked.append(reference)
         return images.export(reference)
 
@@ -78,15 +79,15 @@ async def test_what_is_not_the_image_is_refused(lab: Lab, images: Images) -> Non
     digest = await images.resolve("demo:1")
     wanted = f"demo:1@sha256:{'0' * 64}"
 
-    def another_image(reference: str) -> AsyncGenerator[Piece]:
-        del reference
+    def another_image(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        del reference, have
         return images.export("demo:1")
 
-    async def a_path(reference: str) -> AsyncGenerator[Piece]:
-        del reference
+    async def a_path(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        del reference, have
         yield "../../escaped", b"x"
 
-    async def changed(reference: str) -> AsyncGenerator[Piece]:
+    async def changed(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         async for name, data in images.export(f"demo:1@{digest}"):
             yield name, data.replace(b"hello", b"HELLO")
 
@@ -99,7 +100,7 @@ async def test_what_is_not_the_image_is_refused(lab: Lab, images: Images) -> Non
 
 
 async def test_both_reasons_are_told(lab: Lab) -> None:
-    async def nobody(reference: str) -> AsyncGenerator[Piece]:
+    async def nobody(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
         raise NotFound(f"no other node has the image {reference}")
         yield "", b""
 
@@ -108,14 +109,31 @@ async def test_both_reasons_are_told(lab: Lab) -> None:
             await store.ensure(f"127.0.0.1:1/x@sha256:{'1' * 64}", "", "")
 
 
-async def test_a_copy_that_nobody_reads_any_more_is_deleted(lab: Lab, images: Images) -> None:
+async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
     await built(lab, images)
-    one, other = images.export("demo:1"), images.export("demo:1")
-    assert json.loads((await anext(one))[1])["schemaVersion"] == 2
-    await anext(other)
-    copies = list((lab.paths.state / "images-tmp").glob("copy-*"))
-    assert len(copies) == 1, "both send one copy"
-    await one.aclose()
-    assert copies[0].exists()
-    await other.aclose()
-    assert not copies[0].exists()
+    odd = os.fsdecode(b"caf\xe9 " + b"long" * 40)
+    (lab.context / "files").mkdir()
+    (lab.context / "files" / odd).write_text("text")
+    text = "FROM demo:1\nCOPY files /\nRUN rm -r /data/sub /etc && mkdir /etc && ln /caf* /linked\n"
+    image_id = await images.build(
+        BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("demo:2",)), print
+    )
+    sent: list[int] = []
+
+    async def fetch(reference: str, have: Sequence[str]) -> AsyncGenerator[Piece]:
+        sent.append(0)
+        async for name, data in images.export(reference, have):
+            sent[-1] += len(data)
+            yield name, data
+
+    async with another(lab, 2, fetch) as second:
+        await second.ensure(f"demo:1@{await images.resolve('demo:1')}", "build", "")
+        config = await second.ensure(f"demo:2@{await images.resolve('demo:2')}", "build", "")
+        root = await second.mount(config)
+        assert (config.id, (root / odd).read_text(), (root / "linked").read_text()) == (
+            image_id,
+            "text",
+            "text",
+        )
+        assert not (root / "etc" / "passwd").exists() and (root / "bin" / "busybox").exists()
+    assert sent[0] > 1_000_000 and sent[1] < 50_000
