@@ -20,6 +20,7 @@ from node_agent.images.remote_context import download, unpack_context
 from node_agent.images.transfer import CHUNK
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound
+from pyswarm.images.access import RegistryAccess
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.references import tagged
 
@@ -204,7 +205,7 @@ class ImageCommands:
             if asked.source == "-":
                 await exchange.save(work / "files.tar")
             else:
-                await asyncio.to_thread(_download, asked.source, work / "files.tar")
+                await asyncio.to_thread(_download, asked.source, work / "files.tar", self._images.access)
             said = ImageMetadata(
                 name=asked.name,
                 comment=asked.message or f"Imported from {asked.source}",
@@ -238,9 +239,9 @@ def _summary(image: ImageSummary) -> dict[str, Any]:
     }
 
 
-def _download(url: str, target: Path) -> None:
+def _download(url: str, target: Path, access: RegistryAccess) -> None:
     if not url.startswith(("http://", "https://")):
         raise Invalid(
             f"cannot import from {url!r}: give a file, a URL (http:// or https://), or - for standard input"
         )
-    download(url, target)
+    download(url, target, access)

@@ -33,6 +33,7 @@ class Images:
         self, paths: Paths, *, access: RegistryAccess | None = None, clock: Clock | None = None
     ) -> None:
         library = self._library = Library(paths, access or RegistryAccess(), clock or SystemClock())
+        self.access = library.access
         self._holders, self._pulls = Holders(library), Pulls(library)
         self.ensure, self.pull = self._pulls.ensure, self._pulls.pull
         self.mount, self.release = self._holders.mount, self._holders.release

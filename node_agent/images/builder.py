@@ -114,7 +114,9 @@ class Builder:
             yield request
             return
         with self._buildah.scratch("context") as work:
-            yield replace(request, context=str(await fetch_context(request.context, work)))
+            yield replace(
+                request, context=str(await fetch_context(request.context, work, self._library.access))
+            )
 
     async def _build(
         self, progress: Progress, ignore: bool, request: BuildImage, translation: dockerfile.Translation

@@ -7,12 +7,16 @@ import os
 import shutil
 import tarfile
 import urllib.request
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from http.client import HTTPException
 from pathlib import Path
 
 from pyswarm.errors import Invalid, MissingProgram, Unavailable
 from pyswarm.host.unpacking import unpack
+from pyswarm.images.access import RegistryAccess
+from pyswarm.images.registry_http import proxy_handler
 
 DOWNLOAD_TIMEOUT = 60.0
 """Seconds that a server may send nothing during a download."""
@@ -24,7 +28,7 @@ def is_remote(context: str) -> bool:
     return context.startswith((*_HTTP, *_GIT))
 
 
-async def fetch_context(url: str, work: Path) -> Path:
+async def fetch_context(url: str, work: Path, access: RegistryAccess) -> Path:
     """Fetch a context into the empty directory `work` and return its root. A git URL may end with `#REF:DIRECTORY`."""
     target = work / "context"
     target.mkdir()
@@ -32,14 +36,17 @@ async def fetch_context(url: str, work: Path) -> Path:
     if repository.startswith(_GIT) or repository.endswith(".git"):
         ref, _, directory = fragment.partition(":")
         await _check_out(
-            f"https://{repository}" if url.startswith("github.com/") else repository, ref, target
+            f"https://{repository}" if url.startswith("github.com/") else repository,
+            ref,
+            partial(_git, target, access),
         )
+        await asyncio.to_thread(shutil.rmtree, target / ".git")  # as in BuildKit
         root = (target / directory.lstrip("/")).resolve()
         if not root.is_relative_to(target.resolve()) or not root.is_dir():
             raise Invalid(f"the repository of the build context has no directory {directory}")
         return root
     file = work / "download"
-    await asyncio.to_thread(download, url, file)
+    await asyncio.to_thread(download, url, file, access)
     if await asyncio.to_thread(tarfile.is_tarfile, file):
         await asyncio.to_thread(unpack_context, file, target)
     else:
@@ -47,10 +54,13 @@ async def fetch_context(url: str, work: Path) -> Path:
     return target
 
 
-def download(url: str, target: Path) -> None:
+def download(url: str, target: Path, access: RegistryAccess) -> None:
     """Save the file behind an HTTP URL. Blocking. Raises Unavailable."""
     try:
-        with urllib.request.urlopen(url, timeout=DOWNLOAD_TIMEOUT) as answer, target.open("wb") as file:
+        with (
+            urllib.request.build_opener(proxy_handler(access)).open(url, timeout=DOWNLOAD_TIMEOUT) as answer,
+            target.open("wb") as file,
+        ):
             shutil.copyfileobj(answer, file)
     except (OSError, HTTPException) as error:
         raise Unavailable(f"cannot download {url}: {error}") from error
@@ -67,20 +77,19 @@ def unpack_context(archive: Path, target: Path) -> None:
         raise Invalid(f"the build context is not a usable tar archive: {error}") from error
 
 
-async def _check_out(repository: str, ref: str, target: Path) -> None:
-    """Check out a branch, tag or commit with its submodules. Like BuildKit, leave no `.git` directory."""
-    await _git(target, "init")
-    await _git(target, "remote", "add", "--", "origin", repository)
+async def _check_out(repository: str, ref: str, git: Callable[..., Awaitable[None]]) -> None:
+    """Check out a branch, tag or commit with its submodules."""
+    await git("init")
+    await git("remote", "add", "--", "origin", repository)
     try:
-        await _git(target, "fetch", "--depth=1", "--", "origin", ref or "HEAD")
+        await git("fetch", "--depth=1", "--", "origin", ref or "HEAD")
     except Invalid:  # a static web server cannot serve a shallow clone
-        await _git(target, "fetch", "--", "origin", ref or "HEAD")
-    await _git(target, "checkout", "FETCH_HEAD")
-    await _git(target, "submodule", "update", "--init", "--recursive")
-    await asyncio.to_thread(shutil.rmtree, target / ".git")
+        await git("fetch", "--", "origin", ref or "HEAD")
+    await git("checkout", "FETCH_HEAD")
+    await git("submodule", "update", "--init", "--recursive")
 
 
-async def _git(directory: Path, *arguments: str) -> None:
+async def _git(directory: Path, access: RegistryAccess, *arguments: str) -> None:
     program = shutil.which("git")
     if program is None:
         raise MissingProgram("git", "git", "it fetches this build's context")
@@ -91,7 +100,7 @@ async def _git(directory: Path, *arguments: str) -> None:
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.DEVNULL,
         stderr=asyncio.subprocess.PIPE,
-        env={**os.environ, "GIT_TERMINAL_PROMPT": "0"},
+        env={**os.environ, **access.environment(), "GIT_TERMINAL_PROMPT": "0"},
         umask=0o022,
     )
     try:

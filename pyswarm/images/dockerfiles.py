@@ -31,10 +31,8 @@ def sources(instruction: Instruction) -> Sequence[str]:
     if instruction.keyword == "FROM":
         return instruction.words[:1]
     pairs = [flag.partition("=") for flag in instruction.flags]
-    names = (
-        mount_fields(text).get("from") if flag == "--mount" else flag == "--from" and text
-        for flag, _, text in pairs
-    )
+    names = [text for flag, _, text in pairs if flag == "--from"]
+    names += [mount_fields(text).get("from", "") for flag, _, text in pairs if flag == "--mount"]
     return [name for name in names if name]
 
 

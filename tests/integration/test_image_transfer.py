@@ -114,7 +114,7 @@ async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
     odd = os.fsdecode(b"caf\xe9 " + b"long" * 40)
     (lab.context / "files").mkdir()
     (lab.context / "files" / odd).write_text("text")
-    text = "FROM demo:1\nCOPY files /\nRUN rm -r /data/sub /etc && mkdir /etc && ln /caf* /linked\n"
+    text = "FROM demo:1\nCOPY files /\nRUN rm -r /data && mkdir /data && ln /caf* /linked\n"
     image_id = await images.build(
         BuildImage(context=str(lab.context), dockerfile_inline=text, tags=("demo:2",)), print
     )
@@ -135,5 +135,5 @@ async def test_only_missing_layers_are_sent(lab: Lab, images: Images) -> None:
             "text",
             "text",
         )
-        assert not (root / "etc" / "passwd").exists() and (root / "bin" / "busybox").exists()
+        assert not (root / "data" / "greeting").exists() and (root / "bin" / "busybox").exists()
     assert sent[0] > 1_000_000 and sent[1] < 50_000
