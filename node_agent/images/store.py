@@ -127,16 +127,19 @@ class ImageStore:
         for image in reversed(self._images):
             for digest in {*image.digests, *kept.get(image.id, ())}:
                 # The members of an index share its digest: the one for this node wins.
-                if (
-                    digest not in by_digest
-                    or self.raw_config(image).get("architecture") == node_architecture()
-                ):
+                if digest not in by_digest or self._is_native(image):
                     by_digest[digest] = image
         self._by_digest = by_digest
         self._found = {}
         known = {image.id for image in self._images}
         self._configs = {key: value for key, value in self._configs.items() if key in known}
         self._stamp = stamp
+
+    def _is_native(self, image: StoredImage) -> bool:
+        try:
+            return self.raw_config(image).get("architecture") == node_architecture()
+        except Fatal:  # one damaged image must not hide the others
+            return False
 
     # ------------------------------------------------------------------------------ manifests
 

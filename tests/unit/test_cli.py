@@ -215,11 +215,11 @@ def test_images_are_looked_up_when_somebody_names_one(
     """Else `scale` would start running tasks anew, of a service whose image is not pinned."""
     asked: list[str] = []
 
-    async def digest(images: Images, image: str, auth: str) -> str:
+    async def digest(images: Images, image: str, auth: str) -> dict[str, str]:
         asked.append(image)
-        return f"{image}@sha256:{'0' * 64}"
+        return {"pinned": f"{image}@sha256:{'0' * 64}"}
 
-    monkeypatch.setattr(Images, "_digest", digest)
+    monkeypatch.setattr(Images, "_resolve", digest)
     swarm("service", "create", "-d", "--no-resolve-image", "--name", "web", "nginx:1")
     swarm("service", "scale", "-d", "web=3")
     swarm("service", "update", "-d", "--env-add", "A=1", "web")

@@ -129,9 +129,9 @@ async def test_no_registry_is_asked_with_another_stacks_login(shop, monkeypatch)
 
     async def digest(image, login):
         logins.append(login)
-        return image
+        return {"pinned": image}
 
-    monkeypatch.setattr(c.leader.control._images, "_digest", digest)
+    monkeypatch.setattr(c.leader.control._images, "_resolve", digest)
     with pytest.raises(Conflict):
         await c.api.create(CreateRequest(spec=SpecBox(service=blog)), ann)
     assert not logins
