@@ -448,7 +448,7 @@ class Agent:
         while True:
             await asyncio.sleep(in_step(MACHINE_PERIOD))
             found = replace(
-                describe(self._config, self._runtime.cgroup, cdi.read()),
+                await asyncio.to_thread(describe, self._config, self._runtime.cgroup, cdi.read()),
                 hostname=self._description.hostname,
                 findings=self._description.findings,
             )
