@@ -863,7 +863,7 @@ def test_events_of_tasks_tell_how_they_ended() -> None:
     task = Task(id="t1", node_id="n1", status=status)
     event = EventMessage(action="update", kind="task", id="t1", name="web.1", object=ObjectBox(task=task))
     assert line(event).endswith(
-        "task update t1 (name=web.1, state=failed, node=n1, error=task: non-zero exit (3), exitCode=3)"
+        "task update t1 (name=web.1, state=failed, node=n1, error=task: non-zero exit (3), reason=exited, exitCode=3)"
     )
 
 
