@@ -31,6 +31,12 @@ def bind_volume(tx: Transaction, volume: Volume, node: str) -> Volume:
     """Set the node that has the volume's data, or "" for none, so that it can start on any node. Raises NotFound for an
     unknown node."""
     node_id = query.find(tx.view, "node", node).id if node else ""
+    move = volume.move
+    if move is not None and not move.snapshot and move.to == node_id and tx.view.is_ready(volume.node_id):
+        raise Conflict(
+            f"volume {volume.spec.name} is already moving to node {tx.view.hostname(node_id)}, which does not have "
+            "all of its data yet: wait for the move to finish"
+        )
     if copy_on(volume, node_id) is not None:  # a manual failover takes the whole group
         for other in consistency_group(tx.view, volume):
             if other.id != volume.id and copy_on(other, node_id) is not None:

@@ -160,3 +160,10 @@ def test_taking_a_volume_from_an_unreachable_node_warns_of_a_second_writer():
     assert "n1 is unreachable" in warning()
     remove_node(stage, "n1")
     assert "n1 is unreachable" in warning()
+
+
+def test_a_move_cannot_be_cut_short_by_naming_its_target():
+    """That would look like a finished move, and the source would give up the only complete data."""
+    stage = staged(*DATABASE, "freeze", "availability n1 drain")
+    with pytest.raises(Conflict, match="already moving"):
+        stage.do("bind data n2")
