@@ -126,7 +126,7 @@ async def test_an_exclusive_lock_left_by_a_power_cut_blocks_nothing(tmp_path: Pa
     backups, repository, data = _volume(tmp_path)
     await _save(backups, repository, data, nullcontext, {})
     locks = Path(repository.to) / "locks"
-    _die_at_work(repository, tmp_path, "check")
+    _die_at_work(repository, tmp_path, "key", "passwd")  # it locks, then waits for the new password
     await backups.load(repository, "latest", tmp_path / "back")
     await _save(backups, repository, data, nullcontext, {"last": "1"})
     assert not list(locks.iterdir())

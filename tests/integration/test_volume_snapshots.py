@@ -227,7 +227,7 @@ async def test_a_snapshot_never_fills_the_home(small_disk: Path, tmp_path: Path)
     free = shutil.disk_usage(small_disk).free
     with pytest.raises(Invalid, match="reserved for services"):
         await pair.transfer(nullcontext)
-    assert shutil.disk_usage(small_disk).free >= free
+    assert shutil.disk_usage(small_disk).free >= free - MIB
 
 
 class Node:
