@@ -11,7 +11,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import backup_failure, copy_failure, reason
 
 SLOW_FREEZE = (
-    "while the changed files are read, up to about a second per GiB; on XFS or btrfs they are cloned instead"
+    "while the changed files are read (about a second per GiB, if cached); XFS and btrfs clone them instead"
 )
 COPY_GRACE, BACKUP_GRACE = 60.0, 600.0
 """Seconds. A copy is late after two periods and its grace, a backup after one and a half periods and its grace."""
