@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from engine_api.buildkit import request
+from engine_api.buildkit import inputs, request
 from engine_api.buildkit.pb import messages_pb2 as pb
 from engine_api.buildkit.progress import Steps
 from engine_api.buildkit.session import packed
@@ -16,6 +16,7 @@ from pyswarm.api.node_commands import BuildImage
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import secrets
+from pyswarm.images.registries import header
 
 
 def test_options() -> None:
@@ -98,3 +99,12 @@ def test_steps() -> None:
     (failed,) = steps.end("exit status 1").vertexes
     assert (failed.digest, failed.error) == (second.digest, "exit status 1")
     assert steps.end() == pb.StatusResponse()
+
+
+async def test_a_secret_without_a_user_name_is_an_identity_token() -> None:
+    class Client:
+        async def login(self, registry: str) -> tuple[str, str]:
+            return ("", "token") if registry == "ghcr.io" else ("", "")
+
+    auths, _ = await inputs._private(Client(), "ARG V=1\nFROM ghcr.io/acme/base:$V\nFROM nginx\n", {})
+    assert auths == {"ghcr.io": header({"identitytoken": "token"})}

@@ -937,3 +937,14 @@ def test_an_unknown_key_and_a_bad_constraint_are_told_in_one_go(
     first, second = capsys.readouterr().err.splitlines()
     assert "compose.yml:5:" in first and "did you mean node.role?" in first
     assert "compose.yml:6:" in second and 'unknown key "enviroment"' in second
+
+
+def test_the_node_checks_a_login_for_a_registry_that_this_machine_cannot_reach(swarm: CliManager) -> None:
+    login = ("login", "-u", "me", "--password-stdin", "127.0.0.1:1")
+    assert "cannot reach registry 127.0.0.1:1" in swarm(*login, input="pw", code=1).stderr
+    swarm.played.answers["image.login"] = {}
+    assert swarm(*login, input="pw").stdout == "Login Succeeded\n"
+    assert swarm.played.asked[-1] == (
+        "image.login",
+        {"server": "127.0.0.1:1", "username": "me", "password": "pw"},
+    )

@@ -89,6 +89,7 @@ def test_any_argument_reaches_buildah_as_a_literal(value: str) -> None:
         ("FROM a\nENV A=1 B", "B has no value"),
         ("FROM a\nENV A=${V:?}", "V: is not set"),
         ("FROM a\nEXPOSE 9-8", "write PORT or FIRST-LAST"),
+        ("FROM a\nADD https://a.example/b.git#v1 /b", "a git repository as a source"),
         ("FROM a\nWORKDIR", "WORKDIR requires at least one argument"),
     ],
 )

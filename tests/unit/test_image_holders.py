@@ -55,6 +55,11 @@ def test_a_node_that_ran_the_image_before_is_asked_too() -> None:
     assert holders(rounds.view, IMAGE, "asker") == ["m1", "a", "idle"]
 
 
+def test_nodes_of_another_architecture_are_asked_last() -> None:
+    leader = replace(node("m1", platform=("linux", "aarch64")), manager_status=ManagerStatus(leader=True))
+    assert holders(cluster(leader, a=TaskState.RUNNING).view, IMAGE, "asker") == ["a", "m1"]
+
+
 def test_nodes_that_are_down_are_not_asked() -> None:
     rounds = cluster(manager("m1", leader=True, state=NodeState.DOWN), a=TaskState.RUNNING)
     rounds.put(node("a", state=NodeState.DOWN))

@@ -26,6 +26,7 @@ from pyswarm.images.expansion import expand, expand_document
 from pyswarm.images.instructions import HEREDOC, Instruction, instructions
 
 _PORTS = re.compile(r"(\d{1,5})(?:-(\d{1,5}))?(/\w+)?")
+_GIT_URL = re.compile(r"git@[^/]+:|(git|ssh)://|https?://[^#]*\.git(#|\Z)")
 _NEWLINE = "PYSWARM_NEWLINE"
 _SCRIPT_SHOWN = 60
 """How many characters of a here-document are shown with its step."""
@@ -259,6 +260,13 @@ class _Translator:
         if any(re.search(r"\s", flag) for flag in flags):
             raise Invalid(f"{each.text}: the value of a flag contains a space or a line break")
         paths = [stage.expand(word) for word in _paths(each) if not (each.documents and HEREDOC.match(word))]
+        if any(
+            _GIT_URL.match(path) for path in paths[:-1]
+        ):  # buildah 1.28 would save the repository's web page
+            raise Invalid(
+                f"{each.text}: a git repository as a source is not supported: clone it in a RUN step, or pass it as "
+                "an additional build context"
+            )
         if len(paths) > 1 or not each.documents:
             yield _copy_line(each.keyword, flags, paths, stage)
         if each.documents:
