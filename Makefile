@@ -8,15 +8,19 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-freeze bench-lab bench-load bench-page record-builds compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
 
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 21
 
 deps:
 	@scripts/install-deps.sh --demo
 
 deps-dev:
 	@scripts/install-deps.sh --dev
+
+deps-machines:
+	@scripts/install-deps.sh --machines
 
 .venv/installed: pyproject.toml constraints.txt
 	@echo "installing pyswarm into .venv"
@@ -53,6 +57,23 @@ test: deps-dev .venv/installed-dev ## All tests, those with real containers too 
 
 test-s3: deps-dev .venv/installed-dev ## Backups of volumes at a SeaweedFS, whose program `weed` has to be there (as root)
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
+
+GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
+
+test-machines: deps-machines .venv/installed-dev ## Debian 12 and 13 guests under QEMU, from installation to purge (as root)
+	$(GUEST_TESTS) tests/machines $(ARGS)
+
+test-machines-short: deps-machines .venv/installed-dev ## The part of it that CI runs, on one guest (as root)
+	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
+
+test-debian12: deps-machines .venv/installed-dev ## Image, build and runtime tests with Debian 12's programs and Python (as root)
+	$(BIN)/python -m tests.machines.distribution 12 $(ARGS)
+
+test-debian13: deps-machines .venv/installed-dev ## The same with Debian 13's (as root)
+	$(BIN)/python -m tests.machines.distribution 13 $(ARGS)
+
+test-lowest: deps-machines .venv/installed-dev ## The same on Debian 12 with the lowest versions that pyproject.toml allows (as root)
+	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
 
 test-fast: .venv/installed-dev ## The tests that need no root, in under 20 seconds
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(FAST)" $(ARGS)

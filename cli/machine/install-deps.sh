@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs the Debian or Ubuntu packages that a pyswarm node needs; `--dev` adds what tests and examples use.
+# Installs the Debian or Ubuntu packages that a pyswarm node needs; `--dev` adds what tests and examples use,
+# and `--machines` what the tests on virtual machines use.
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
@@ -18,8 +19,11 @@ command -v npm > /dev/null && node=() || node=(nodejs npm)
 dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime git make openssh-server postgresql prometheus redis-server restic systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
+machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs git mmdebstrap openssh-client
+    qemu-system-x86 qemu-utils xz-utils)
 case "${1:-}" in
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
+    --machines) packages+=("${machines[@]}") ;;
     --demo) packages+=("${examples[@]}") ;;
 esac
 # A package also counts as installed when another one provides it. Docker's containerd.io provides runc and conflicts

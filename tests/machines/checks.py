@@ -1,0 +1,95 @@
+"""Checks that apply to a cluster of any size that runs the stack SITE. Each leaves the cluster as it found it."""
+
+from __future__ import annotations
+
+from tests.machines import registry
+from tests.machines.cluster import Cluster, server_pid
+from tests.machines.guest import Guest, until
+
+
+def check_site(cluster: Cluster) -> None:
+    cluster.wait_for_site()
+    for node in cluster.nodes:
+        assert until(lambda node=node: cluster.get(node), "the index page") == "built"
+
+
+def check_confinement(node: Guest) -> None:
+    """The container is in a systemd scope with the limits of its Compose file, under AppArmor and seccomp."""
+    pid = server_pid(node)
+    cgroup = node.run(f"cat /proc/{pid}/cgroup").removeprefix("0::")
+    assert cgroup.startswith("/pyswarm.slice/") and cgroup.endswith(".scope")
+    limits = node.run(f"cd /sys/fs/cgroup{cgroup} && cat memory.max cpu.max pids.max")
+    assert limits.splitlines() == [str(64 << 20), "50000 100000", "50"]
+    assert node.run(f"cat /proc/{pid}/attr/apparmor/current").endswith("(enforce)")
+    assert node.run(f"grep '^Seccomp:' /proc/{pid}/status").split() == ["Seccomp:", "2"]
+
+
+def check_oom_kill_is_reported(cluster: Cluster) -> None:
+    cluster.pyswarm(
+        "service create --detach --name greedy --mode global --restart-condition none --limit-memory 32m "
+        f"{registry.BASE_IMAGE} dd if=/dev/zero of=/dev/null bs=100M count=1"
+    )
+
+    def errors() -> list[str] | None:
+        rows = cluster.pyswarm(
+            "service ps --no-trunc --format '{{.CurrentState}}: {{.Error}}' greedy"
+        ).splitlines()
+        failed = [row for row in rows if row.startswith(("Failed", "Rejected"))]
+        return failed if len(failed) >= len(cluster.nodes) else None
+
+    reported = until(errors, "a task has failed on every node")
+    cluster.pyswarm("service rm greedy")
+    assert all("OOM killed" in error for error in reported), reported
+
+
+def check_nftables_restart(cluster: Cluster, node: Guest) -> None:
+    """The service flushes the whole ruleset when it starts, pyswarm's tables included."""
+    node.run("systemctl restart nftables")
+    cluster.wait_for_site()
+
+
+def check_reboot(cluster: Cluster) -> None:
+    for node in cluster.nodes:
+        node.run(f"echo rebooted > /proc/{server_pid(node)}/root/www/data/note")
+    for node in reversed(cluster.nodes):
+        node.reboot()
+    _check_recovered(cluster, "rebooted")
+
+
+def check_power_cut(cluster: Cluster) -> None:
+    for node in cluster.nodes:
+        note = f"/proc/{server_pid(node)}/root/www/data/note"
+        node.run(f"echo synced > {note} && sync {note}")
+    for node in cluster.nodes:
+        node.cut_power()
+    for node in cluster.nodes:
+        node.power_on()
+    for node in cluster.nodes:
+        node.wait_for_boot()
+    _check_recovered(cluster, "synced")
+
+
+def _check_recovered(cluster: Cluster, note: str) -> None:
+    cluster.wait_for_site()
+    cluster.wait_for_nodes()
+    for node in cluster.nodes:
+        assert node.run(f"cat /proc/{server_pid(node)}/root/www/data/note") == note
+        assert node.run("systemctl --failed --no-legend") == ""
+
+
+def check_purge(node: Guest) -> None:
+    """Purging the package of a running node leaves only the data of its volumes."""
+    node.run(f"echo kept > /proc/{server_pid(node)}/root/www/data/note")
+    node.run("DEBIAN_FRONTEND=noninteractive apt purge -y pyswarm")
+    leftovers = {
+        "processes": "pgrep -af '[p]yswarm|^httpd -f -p 80 '",
+        "mounts": "grep pyswarm /proc/mounts",
+        "links": "ip -o link | grep -Ev ': (lo|eth0|docker0):|master docker0'",
+        "nftables tables": "nft list tables | grep -Ev ' (filter|nat|raw|mangle)$'",
+        "units": "find /etc/systemd /run/systemd/transient -name '*pyswarm*'",
+        "files": "ls -d /usr/bin/pyswarm /usr/lib/pyswarm /run/pyswarm",
+        "state": "find /var/lib/pyswarm -type f ! -path '*/volumes/*'",
+    }
+    found = {kind: node.run(f"{command} || true") for kind, command in leftovers.items()}
+    assert {kind: text for kind, text in found.items() if text} == {}
+    assert node.run("find /var/lib/pyswarm/agent/volumes -name note -exec cat {} +") == "kept"

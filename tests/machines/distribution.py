@@ -1,0 +1,96 @@
+"""Runs tests with a Debian release's own Python, buildah, runc, conmon and etcd, in a chroot on the host's kernel.
+
+python -m tests.machines.distribution [--lowest] {12,13} [PYTEST ARGUMENTS]
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from packaging.requirements import Requirement
+
+from tests.lane import LANE
+from tests.machines import packages
+from tests.machines.debian import CHECKOUT, SUPPORTED, Debian, base_system, cached, copy, enter, run
+
+_TESTS = (
+    "tests/integration/test_image*.py",
+    "tests/integration/test_runtime*.py",
+    "tests/integration/test_etcd_process.py",
+    "tests/integration/test_membership.py",
+    "tests/integration/test_store_contract.py",
+    "tests/e2e/test_command_line.py",
+)
+_TEST_TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis")
+_IMPORT_EVERYTHING = """
+import importlib, pkgutil
+for top in ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm", "web"):
+    for module in pkgutil.walk_packages([top], top + "."):
+        if not module.name.endswith("__main__"):
+            importlib.import_module(module.name)
+"""
+
+
+def lowest_versions(requirements: list[str]) -> list[str]:
+    """Pin each requirement to its lower bound."""
+    pins = []
+    for requirement in map(Requirement, requirements):
+        (bound,) = (clause.version for clause in requirement.specifier if clause.operator in (">=", "=="))
+        pins.append(f"{requirement.name}=={bound}")
+    return pins
+
+
+def _root(debian: Debian, *, lowest: bool) -> Path:
+    """Return the release's root with a node's packages, and with an environment in /opt/venv that imports /src."""
+    name = "lowest" if lowest else "tests"
+    requirements = [
+        *(lowest_versions(packages.DEPENDENCIES) if lowest else packages.DEPENDENCIES),
+        *_TEST_TOOLS,
+    ]
+    wheels = packages.wheels(debian, name, requirements, constrained=not lowest)
+    base, installer = base_system(debian), CHECKOUT / "cli/machine/install-deps.sh"
+    script = f"""
+        /src/cli/machine/install-deps.sh
+        apt-get install -y --no-install-recommends busybox-static docker-registry e2fsprogs git
+        {packages.OFFLINE_PIP}
+        python3 -m venv /opt/venv
+        /opt/venv/bin/pip install {shlex.join(requirements)}
+        echo /src > /opt/venv/lib/python{debian.python}/site-packages/checkout.pth
+    """
+
+    def build(root: Path) -> None:
+        copy(base, root)
+        run(*enter(root, script, {"/src": CHECKOUT, "/wheels": wheels}, online=True))
+
+    return cached(f"{debian}-root-{name}", (str(base), str(wheels), installer, script), build)
+
+
+def main() -> int:
+    releases = {debian.version: debian for debian in SUPPORTED}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument(
+        "--lowest", action="store_true", help="use the lowest versions that pyproject.toml allows"
+    )
+    parser.add_argument("debian", type=int, choices=releases)
+    parser.add_argument("pytest", nargs=argparse.REMAINDER, help="replaces the default choice of tests")
+    options = parser.parse_args()
+    root = _root(releases[options.debian], lowest=options.lowest)
+    script = f"""
+        cd /src
+        export PATH=/opt/venv/bin:$PATH PYTHONPYCACHEPREFIX=/var/cache/python PYSWARM_LANE={LANE}
+        dpkg-query -W buildah conmon etcd-server python3 runc
+        pip freeze | paste -sd ' '
+        python -c {shlex.quote(_IMPORT_EVERYTHING)}
+        python -m pytest -p no:cacheprovider {shlex.join(options.pytest) or " ".join(_TESTS)}
+    """
+    with tempfile.TemporaryDirectory() as scratch:
+        return subprocess.run(enter(root, script, {"/src": CHECKOUT, "/tmp": Path(scratch)})).returncode
+
+
+if __name__ == "__main__":
+    sys.exit(main())

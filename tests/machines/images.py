@@ -1,0 +1,126 @@
+"""Disk images for the guests. All slow installation that is not itself under test happens here, in a chroot."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.machines import packages
+from tests.machines.debian import CACHE, CHECKOUT, Debian, base_system, cached, copy, enter, remove, run
+
+_INSTALL_DEPENDENCIES = CHECKOUT / "cli/machine/install-deps.sh"
+_NO_SERVICE_STARTS = r"printf '#!/bin/sh\nexit 101\n' | install -m 755 /dev/stdin /usr/sbin/policy-rc.d"
+_MAKE_BOOTABLE = r"""
+rm -f /usr/sbin/policy-rc.d /etc/hostname /var/lib/dbus/machine-id
+: > /etc/machine-id
+echo '/dev/vda / ext4 defaults 0 1' > /etc/fstab
+echo 'UsePAM no' > /etc/ssh/sshd_config.d/guest.conf
+# Debian 13 has AppArmor profiles for a hundred desktop programs; compiling them would double the first boot.
+find /etc/apparmor.d -maxdepth 1 -type f ! -name buildah ! -name crun ! -name runc ! -name '*userns*' -delete
+systemctl enable systemd-networkd
+systemctl mask apt-daily.timer apt-daily-upgrade.timer e2scrub_reap.service fstrim.timer serial-getty@ttyS0.service
+"""
+GUESTS = range(1, 5)
+"""The numbers that a guest can have. Its name and its addresses follow from its number."""
+GATEWAY = "10.60.0.1"
+
+
+def address_of(number: int) -> str:
+    return f"10.60.0.{10 + number}"
+
+
+def mac_of(number: int) -> str:
+    return f"52:54:00:60:00:{number:02x}"
+
+
+@dataclass(frozen=True)
+class Image:
+    debian: Debian
+    directory: Path
+    """Holds disk.raw, vmlinuz and initrd.img."""
+
+
+def ssh_key() -> Path:
+    def generate(directory: Path) -> None:
+        run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key")
+
+    return cached("ssh-key", (), generate) / "key"
+
+
+def fresh_server(debian: Debian, *, docker: bool = False) -> Image:
+    """Return a server with pyswarm's package in /root and its dependencies in apt's cache, none of them installed."""
+    script = "apt-get install -y --download-only /root/pyswarm_*.deb"
+    if docker:
+        # Debian 13 has the client in a package of its own.
+        client = "docker-cli" if debian.version >= 13 else ""
+        script = f"apt-get install -y --no-install-recommends docker.io {client}\n{script}"
+    name = "docker" if docker else "fresh"
+    return _build(debian, name, script, packages.debian_package(debian))
+
+
+def installed_server(debian: Debian) -> Image:
+    """Return a server with pyswarm's package installed, which would take an emulated guest minutes."""
+    script = "apt-get install -y --no-install-recommends /root/pyswarm_*.deb"
+    return _build(debian, "installed", script, packages.debian_package(debian))
+
+
+def released_server(debian: Debian, version: str) -> Image:
+    """Return a server with a released version in /opt/pyswarm, and the checkout's in /opt/next and as a wheel in /root.
+
+    /wheels stands in for the package index.
+    """
+    requirements = [*packages.DEPENDENCIES, *packages.released_dependencies(version), "setuptools"]
+    script = rf"""
+        /root/install-deps.sh
+        printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
+        cp -r /run/wheels /wheels
+        python3 -m venv /opt/pyswarm && /opt/pyswarm/bin/pip install /run/pyswarm-{version}
+        python3 -m venv /opt/next && /opt/next/bin/pip install /root/pyswarm-*.whl
+        ln -s /opt/pyswarm/bin/pyswarm /usr/local/bin/
+    """
+    with tempfile.TemporaryDirectory() as scratch:
+        packages.unpack_release(version, Path(scratch, "project"))
+        mounts = {
+            "/run/wheels": packages.wheels(debian, version, requirements),
+            f"/run/pyswarm-{version}": Path(scratch, "project"),
+        }
+        return _build(debian, version, script, packages.current_wheel(debian), mounts)
+
+
+def _build(
+    debian: Debian, name: str, script: str, package: Path, mounts: Mapping[str, Path] | None = None
+) -> Image:
+    """Copy the base system, put the package into /root, run the script in it and make a disk of the result."""
+    base, public_key = base_system(debian), ssh_key().with_suffix(".pub")
+
+    def build(directory: Path) -> None:
+        root = directory / "root"
+        copy(base, root)
+        for file in (package, _INSTALL_DEPENDENCIES):
+            shutil.copy(file, root / "root")
+        steps = "\n".join((_NO_SERVICE_STARTS, "apt-get update", script, _MAKE_BOOTABLE))
+        run(*enter(root, steps, mounts, online=True))
+        _configure_network(root, public_key)
+        for link in ("vmlinuz", "initrd.img"):
+            shutil.copy(root / link, directory)
+        run("mke2fs", "-q", "-t", "ext4", "-d", root, directory / "disk.raw", "12G")
+        remove(root)
+
+    inputs = (str(base.relative_to(CACHE)), Path(__file__), public_key, _INSTALL_DEPENDENCIES, package)
+    return Image(debian, cached(f"{debian}-image-{name}", (script, *inputs), build))
+
+
+def _configure_network(root: Path, public_key: Path) -> None:
+    (root / "root/.ssh").mkdir(mode=0o700, exist_ok=True)
+    shutil.copy(public_key, root / "root/.ssh/authorized_keys")
+    (root / "etc/resolv.conf").write_text("")
+    hosts = "".join(f"{address_of(number)} guest{number}\n" for number in GUESTS)
+    (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{hosts}")
+    for number in GUESTS:
+        (root / f"etc/systemd/network/guest{number}.network").write_text(
+            f"[Match]\nPermanentMACAddress={mac_of(number)}\n"
+            f"[Network]\nAddress={address_of(number)}/24\nGateway={GATEWAY}\n"
+        )

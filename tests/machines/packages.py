@@ -1,0 +1,128 @@
+"""Builds what the tests install: wheels of the dependencies, and pyswarm as a Debian package or a wheel."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import tarfile
+import tempfile
+import tomllib
+from collections.abc import Sequence
+from pathlib import Path
+
+from tests.machines.debian import CHECKOUT, Debian, base_system, cached, enter, run
+
+PROJECT = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())
+DEPENDENCIES: list[str] = PROJECT["project"]["dependencies"]
+CONSTRAINTS = CHECKOUT / "constraints.txt"
+OFFLINE_PIP = "export PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels PIP_DISABLE_PIP_VERSION_CHECK=1"
+"""Shell command after which pip installs only from /wheels."""
+
+_PACKAGED = (
+    *("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm", "web"),
+    *(
+        "docs",
+        "packaging",
+        "scripts",
+        "constraints.txt",
+        "LICENSE",
+        "Makefile",
+        "pyproject.toml",
+        "README.md",
+    ),
+)
+_GLIBC_MINOR = 36
+"""Debian 12 has glibc 2.36, so wheels for up to that version run on every supported release."""
+
+
+def wheels(debian: Debian, purpose: str, requirements: Sequence[str], *, constrained: bool = True) -> Path:
+    """Return a directory with wheels for the release's Python, by default in the versions of constraints.txt.
+
+    The host's pip fetches them, so that chroots and guests need neither a network nor pip's configuration.
+    """
+    platforms = [
+        "manylinux2014_x86_64",
+        *(f"manylinux_2_{minor}_x86_64" for minor in range(17, _GLIBC_MINOR + 1)),
+    ]
+
+    def download(directory: Path) -> None:
+        run(
+            *(
+                sys.executable,
+                "-m",
+                "pip",
+                "download",
+                "--only-binary=:all:",
+                f"--python-version={debian.python}",
+            ),
+            *(f"--platform={platform}" for platform in platforms),
+            *(("--constraint", CONSTRAINTS) if constrained else ()),
+            *("--dest", directory, *requirements),
+        )
+
+    return cached(f"{debian}-wheels-{purpose}", (CONSTRAINTS, *requirements), download)
+
+
+def _source_files() -> list[Path]:
+    listed = run("git", "-C", CHECKOUT, "ls-files", "-z", "-co", "--exclude-standard", "--", *_PACKAGED)
+    return [Path(name) for name in sorted(listed.split("\0")) if (CHECKOUT / name).is_file()]
+
+
+def _build_from_checkout(debian: Debian, name: str, script: str) -> Path:
+    """Run a script on a copy of the checkout in the release's root, and return the one file it leaves in /out."""
+    files = _source_files()
+    requirements = wheels(debian, "build", [*DEPENDENCIES, *PROJECT["build-system"]["requires"]])
+
+    def build(directory: Path) -> None:
+        with tempfile.TemporaryDirectory() as sources:
+            for file in files:
+                (sources / file.parent).mkdir(parents=True, exist_ok=True)
+                shutil.copy(CHECKOUT / file, sources / file)
+            mounts = {"/src": Path(sources), "/out": directory, "/wheels": requirements}
+            run(*enter(base_system(debian), f"{OFFLINE_PIP}; cd /src; {script}", mounts))
+
+    inputs = (script, *map(str, files), *(CHECKOUT / file for file in files))
+    (built,) = cached(f"{debian}-{name}", inputs, build).iterdir()
+    return built
+
+
+def debian_package(debian: Debian) -> Path:
+    """Return the checkout's Debian package, built on that release as `make deb` builds it."""
+    return _build_from_checkout(debian, "package", "packaging/deb.sh /out")
+
+
+def current_wheel(debian: Debian) -> Path:
+    script = "python3 -m venv /run/tools; /run/tools/bin/pip wheel --no-deps --wheel-dir /out ."
+    return _build_from_checkout(debian, "wheel", script)
+
+
+def released_versions() -> list[str]:
+    archives = (CHECKOUT / "tests/fixtures").glob("code-*.tar.xz")
+    return sorted(path.name.removeprefix("code-").removesuffix(".tar.xz") for path in archives)
+
+
+def released_dependencies(version: str) -> list[str]:
+    """Return the names of a release's dependencies. The recorded code has no pyproject.toml."""
+    common = ["pyyaml", "pydantic", "grpcio", "protobuf", "networkx", "click", "cryptography", "aiohttp"]
+    own = ["pyroute2>=0.9.2,<0.10", "rich", "dnslib"] if version == "0.1.0" else ["trame-xterm"]
+    return [*common, "prometheus-client", *own]
+
+
+def unpack_release(version: str, project: Path) -> None:
+    """Write a project that pip installs as the released version."""
+    with tarfile.open(CHECKOUT / f"tests/fixtures/code-{version}.tar.xz") as archive:
+        entry_point = "cli.main:main" if "cli/main.py" in archive.getnames() else "pyswarm.cli.main:main"
+        project.mkdir(parents=True)
+        run("tar", "-xf", str(archive.name), "-C", project)
+    (project / "pyproject.toml").write_text(
+        f"""
+        [project]
+        name = "pyswarm"
+        version = "{version}"
+        dependencies = {released_dependencies(version)}
+        scripts.pyswarm = "{entry_point}"
+        [tool.setuptools]
+        packages.find = {{}}
+        package-data."*" = ["**/*"]
+        """
+    )

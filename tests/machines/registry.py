@@ -1,0 +1,84 @@
+"""A real image registry on the guests' LAN, with one base image."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import io
+import json
+import subprocess
+import tarfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.machines.debian import run
+from tests.machines.guest import Lan, until
+from tests.machines.images import GATEWAY
+
+ADDRESS = f"{GATEWAY}:5000"
+BASE_IMAGE = f"{ADDRESS}/busybox:1"
+_API = f"http://{ADDRESS}/v2"
+_OCI = "application/vnd.oci.image"
+_BUSYBOX = "/bin/busybox"
+
+
+@contextmanager
+def serving(lan: Lan, directory: Path) -> Iterator[None]:
+    config = directory / "registry.yml"
+    storage = {"filesystem": {"rootdirectory": str(directory / "storage")}}
+    config.write_text(json.dumps({"version": "0.1", "storage": storage, "http": {"addr": ADDRESS}}))
+    with (directory / "registry.log").open("wb") as log:
+        registry = subprocess.Popen(lan.command("docker-registry", "serve", config), stdout=log, stderr=log)
+    try:
+        until(lambda: lan.get(f"{_API}/"), "the registry answers")
+        _push_base_image(lan, directory / "upload")
+        yield
+    finally:
+        registry.terminate()
+        registry.wait()
+
+
+def _layer() -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        archive.add("/bin/.", "bin", recursive=False)
+        archive.add(_BUSYBOX, "bin/busybox")
+        for applet in sorted(set(run(_BUSYBOX, "--list").split()) - {"busybox"}):
+            link = tarfile.TarInfo(f"bin/{applet}")
+            link.type, link.linkname = tarfile.SYMTYPE, "busybox"
+            archive.addfile(link)
+    return buffer.getvalue()
+
+
+def _digest(data: bytes) -> str:
+    return f"sha256:{hashlib.sha256(data).hexdigest()}"
+
+
+def _push_base_image(lan: Lan, scratch: Path) -> None:
+    curl = lan.command("curl", "-fsS", "--noproxy", "*")
+
+    def put(url: str, media_type: str, data: bytes) -> None:
+        scratch.write_bytes(data)
+        run(*curl, "-X", "PUT", "-H", f"Content-Type: {media_type}", "--data-binary", f"@{scratch}", url)
+
+    def push_blob(kind: str, data: bytes) -> dict[str, object]:
+        location = run(*curl, "-X", "POST", "-w", "%header{location}", f"{_API}/busybox/blobs/uploads/")
+        put(f"{location}&digest={_digest(data)}", "application/octet-stream", data)
+        return {"mediaType": f"{_OCI}.{kind}", "digest": _digest(data), "size": len(data)}
+
+    layer = _layer()
+    config = {
+        "architecture": "amd64",
+        "os": "linux",
+        "config": {"Env": ["PATH=/bin"]},
+        "rootfs": {"type": "layers", "diff_ids": [_digest(layer)]},
+        "history": [{"created": "2025-01-01T00:00:00Z", "created_by": "busybox"}],
+    }
+    manifest = {
+        "schemaVersion": 2,
+        "mediaType": f"{_OCI}.manifest.v1+json",
+        "config": push_blob("config.v1+json", json.dumps(config).encode()),
+        "layers": [push_blob("layer.v1.tar+gzip", gzip.compress(layer))],
+    }
+    put(f"{_API}/busybox/manifests/1", f"{_OCI}.manifest.v1+json", json.dumps(manifest).encode())

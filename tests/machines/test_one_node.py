@@ -1,0 +1,42 @@
+"""The short round, which CI runs: one Debian 13 guest from `init` to purge. The tests run in this order."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.machines import checks, images
+from tests.machines.cluster import SITE, Cluster
+from tests.machines.debian import DEBIAN_13
+
+
+@pytest.fixture(scope="module")
+def cluster(boot) -> Cluster:
+    (guest,) = boot(images.installed_server(DEBIAN_13))
+    cluster = Cluster(guest)
+    cluster.form()
+    cluster.deploy("site", SITE)
+    return cluster
+
+
+def test_a_stack_built_on_a_base_from_a_registry_answers(cluster: Cluster) -> None:
+    checks.check_site(cluster)
+
+
+def test_containers_are_limited_and_confined(cluster: Cluster) -> None:
+    checks.check_confinement(cluster.manager)
+
+
+def test_an_oom_kill_is_reported(cluster: Cluster) -> None:
+    checks.check_oom_kill_is_reported(cluster)
+
+
+def test_published_ports_survive_an_nftables_restart(cluster: Cluster) -> None:
+    checks.check_nftables_restart(cluster, cluster.manager)
+
+
+def test_the_stack_returns_after_a_reboot(cluster: Cluster) -> None:
+    checks.check_reboot(cluster)
+
+
+def test_purge_leaves_only_the_volumes(cluster: Cluster) -> None:
+    checks.check_purge(cluster.manager)
