@@ -19,8 +19,8 @@ command -v npm > /dev/null && node=() || node=(nodejs npm)
 dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime git make openssh-server postgresql prometheus redis-server restic systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
-machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs git mmdebstrap openssh-client
-    qemu-system-x86 qemu-utils xz-utils)
+machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs git libfaketime mmdebstrap
+    openssh-client qemu-system-x86 qemu-utils xz-utils)
 case "${1:-}" in
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
     --machines) packages+=("${machines[@]}") ;;

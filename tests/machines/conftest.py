@@ -34,13 +34,13 @@ def boot(lan: Lan, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callabl
     """Return a function that boots one guest per image. Its next call, or the module's end, discards them."""
     with ExitStack() as stack:
 
-        def boot(*images: Image, own_clock: bool = False) -> list[Guest]:
+        def boot(*images: Image) -> list[Guest]:
             stack.close()
             stack.callback(_RUNNING.clear)
             directory: Path = tmp_path_factory.mktemp("guests")
             for number, image in enumerate(images, 1):
                 _RUNNING.append(
-                    stack.enter_context(Guest(lan, number, image, directory, own_clock=own_clock))
+                    stack.enter_context(Guest(lan, number, image, directory))
                 )
             for guest in _RUNNING:
                 guest.wait_for_boot()

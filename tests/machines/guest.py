@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import subprocess
 import time
@@ -14,8 +15,14 @@ from tests.machines.debian import run
 from tests.machines.images import GATEWAY, Image, address_of, mac_of, ssh_key
 
 T = TypeVar("T")
-DEADLINE = 1200.0
-"""Seconds that a command or a wait may take. An emulated core on a busy host is up to a hundred times slower."""
+SLOWDOWN = float(os.environ.get("PYSWARM_GUEST_SLOWDOWN", "5"))
+"""How many of the host's seconds one second lasts in a guest.
+
+An emulated core is about twenty times slower than a real one. With a slower clock the guest sees a merely slow machine,
+on which heartbeats and the timeouts of systemd, etcd and released versions of pyswarm hold. Raise it on a busy host.
+"""
+DEADLINE = 180 * max(SLOWDOWN, 5)
+"""The host's seconds that a command or a wait may take."""
 
 
 class CommandFailed(AssertionError):
@@ -56,8 +63,8 @@ class Lan:
         self.namespace = namespace
 
     def command(self, *arguments: str | Path) -> list[str]:
-        """Return the command that runs a program of the host on this LAN."""
-        return ["ip", "netns", "exec", self.namespace, *map(str, arguments)]
+        """Return the command that runs a program of the host on this LAN. It never outlives the tests."""
+        return ["setpriv", "--pdeathsig", "KILL", "ip", "netns", "exec", self.namespace, *map(str, arguments)]
 
     def get(self, url: str) -> str:
         return _output(self.command("curl", "-fsS", "--noproxy", "*", "--max-time", "20", url), f"GET {url}")
@@ -76,16 +83,10 @@ def isolated_lan(namespace: str) -> Iterator[Lan]:
 
 
 class Guest:
-    """One machine with one core. Its disk is a copy-on-write layer over the image, and outlasts a power cut.
+    """One machine with one core. Its disk is a copy-on-write layer over the image, and outlasts a power cut."""
 
-    With `own_clock` the guest's time advances with the instructions that it executes, so a busy host makes it slower
-    but never makes one of its timeouts expire. Such clocks drift apart: use it only for a cluster of one node.
-    """
-
-    def __init__(
-        self, lan: Lan, number: int, image: Image, directory: Path, *, own_clock: bool = False
-    ) -> None:
-        self.lan, self.image, self.own_clock = lan, image, own_clock
+    def __init__(self, lan: Lan, number: int, image: Image, directory: Path) -> None:
+        self.lan, self.image = lan, image
         self.name, self.address = f"guest{number}", address_of(number)
         self.console = directory / f"{self.name}.console"
         self.packets = directory / f"{self.name}.pcap"
@@ -115,21 +116,11 @@ class Guest:
             f"root=/dev/vda console=ttyS0 net.ifnames=0 mitigations=off systemd.hostname={self.name}"
         )
         qemu = self.lan.command(
-            *(
-                "setpriv",
-                "--pdeathsig",
-                "KILL",
-                "qemu-system-x86_64",
-                "-accel",
-                "tcg",
-                "-smp",
-                "1",
-                "-m",
-                "2048",
-            ),
-            *(("-icount", "shift=0", "-rtc", "clock=vm") if self.own_clock else ()),
-            *("-nodefaults", "-display", "none", "-serial", "stdio", "-device", "virtio-rng-pci"),
-            *("-kernel", files / "vmlinuz", "-initrd", files / "initrd.img", "-append", kernel_options),
+            *("env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / SLOWDOWN}"),
+            "FAKETIME_DONT_FAKE_MONOTONIC=0",
+            *shlex.split("qemu-system-x86_64 -accel tcg -smp 1 -m 2048 -nodefaults -display none"),
+            *("-serial", "stdio", "-device", "virtio-rng-pci", "-append", kernel_options),
+            *("-kernel", files / "vmlinuz", "-initrd", files / "initrd.img"),
             *("-drive", f"file={self._disk},if=virtio,cache=unsafe"),
             *("-netdev", f"tap,id=lan,ifname={self.name},script=no,downscript=no"),
             *("-device", f"virtio-net-pci,netdev=lan,mac={self._mac},romfile="),

@@ -76,9 +76,11 @@ def released_server(debian: Debian, version: str) -> Image:
     script = rf"""
         /root/install-deps.sh
         printf '[global]\nno-index = true\nfind-links = /wheels\n' > /etc/pip.conf
-        cp -r /run/wheels /wheels
-        python3 -m venv /opt/pyswarm && /opt/pyswarm/bin/pip install /run/pyswarm-{version}
-        python3 -m venv /opt/next && /opt/next/bin/pip install /root/pyswarm-*.whl
+        cp -rT /run/wheels /wheels
+        python3 -m venv /opt/pyswarm
+        /opt/pyswarm/bin/pip install /run/pyswarm-{version}
+        python3 -m venv /opt/next
+        /opt/next/bin/pip install /root/pyswarm-*.whl
         ln -s /opt/pyswarm/bin/pyswarm /usr/local/bin/
     """
     with tempfile.TemporaryDirectory() as scratch:

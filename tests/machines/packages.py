@@ -18,19 +18,8 @@ CONSTRAINTS = CHECKOUT / "constraints.txt"
 OFFLINE_PIP = "export PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels PIP_DISABLE_PIP_VERSION_CHECK=1"
 """Shell command after which pip installs only from /wheels."""
 
-_PACKAGED = (
-    *("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm", "web"),
-    *(
-        "docs",
-        "packaging",
-        "scripts",
-        "constraints.txt",
-        "LICENSE",
-        "Makefile",
-        "pyproject.toml",
-        "README.md",
-    ),
-)
+_PACKAGES = ("cli", "compose", "engine_api", "manager", "node_agent", "pyswarm", "web")
+_PACKAGING = ("docs", "packaging", "scripts", "constraints.txt", "LICENSE", "pyproject.toml", "README.md")
 _GLIBC_MINOR = 36
 """Debian 12 has glibc 2.36, so wheels for up to that version run on every supported release."""
 
@@ -47,14 +36,8 @@ def wheels(debian: Debian, purpose: str, requirements: Sequence[str], *, constra
 
     def download(directory: Path) -> None:
         run(
-            *(
-                sys.executable,
-                "-m",
-                "pip",
-                "download",
-                "--only-binary=:all:",
-                f"--python-version={debian.python}",
-            ),
+            *(sys.executable, "-m", "pip", "download"),
+            *("--only-binary=:all:", f"--python-version={debian.python}"),
             *(f"--platform={platform}" for platform in platforms),
             *(("--constraint", CONSTRAINTS) if constrained else ()),
             *("--dest", directory, *requirements),
@@ -64,7 +47,8 @@ def wheels(debian: Debian, purpose: str, requirements: Sequence[str], *, constra
 
 
 def _source_files() -> list[Path]:
-    listed = run("git", "-C", CHECKOUT, "ls-files", "-z", "-co", "--exclude-standard", "--", *_PACKAGED)
+    list_files = ("git", "-C", CHECKOUT, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    listed = run(*list_files, *_PACKAGES, *_PACKAGING)
     return [Path(name) for name in sorted(listed.split("\0")) if (CHECKOUT / name).is_file()]
 
 
@@ -116,6 +100,9 @@ def unpack_release(version: str, project: Path) -> None:
         run("tar", "-xf", str(archive.name), "-C", project)
     (project / "pyproject.toml").write_text(
         f"""
+        [build-system]
+        requires = ["setuptools"]
+        build-backend = "setuptools.build_meta"
         [project]
         name = "pyswarm"
         version = "{version}"

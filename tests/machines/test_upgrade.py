@@ -26,7 +26,7 @@ volumes:
 @pytest.mark.parametrize("debian", SUPPORTED, ids=str)
 @pytest.mark.parametrize("version", packages.released_versions())
 def test_an_upgrade_keeps_containers_running(boot, version: str, debian: Debian) -> None:
-    (guest,) = boot(images.released_server(debian, version), own_clock=True)
+    (guest,) = boot(images.released_server(debian, version))
     cluster = Cluster(guest)
     assert version in cluster.pyswarm("--version")
     cluster.form()
