@@ -57,7 +57,8 @@ class Pushes:
 
 def _not_pushed(wanted: Reference, reference: str, reason: str) -> PyswarmError:
     """Return the error for a failed push. Of a refusal only the last part is kept, which is the registry's own text."""
-    if "unauthorized" not in reason and "denied" not in reason:
+    # Later versions of buildah, such as Debian 13's, leave out the registry's error code "unauthorized".
+    if not any(words in reason for words in ("unauthorized", "authentication required", "denied")):
         return Invalid(f"cannot push image {reference}: {reason}")
     host, words = wanted.domain, reason.rpartition(": ")[2]
     return PermissionDenied(f"registry {host} refused access: {words} (`pyswarm login {host}`)")
