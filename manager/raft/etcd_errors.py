@@ -26,7 +26,8 @@ _CORRUPT = re.compile(
     r"wal: |walpb|proto: |crc mismatch|max entry size limit|freepages|invalid database|checksum error|"
     r"version mismatch|failed to recover|snap: |snapshot file|file size too small|page \d+|"
     r"openBackend|bbolt|wrong wireType|illegal wireType|invalid page type|unexpected EOF|corrupt|WAL|"
-    r"mvcc\.\(\*store\)|membership\.|datadir contains"
+    r"mvcc\.\(\*store\)|membership\.|datadir contains|"
+    r"cannot use none as id"  # etcd 3.5, when the damage hides the member id at the start of its log
 )
 
 
