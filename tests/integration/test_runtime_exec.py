@@ -31,11 +31,11 @@ async def execute(
     runtime: Conmon, task_id: str, request: ExecRequest, *inputs: ExecInput
 ) -> tuple[int, bytes, bytes]:
     """(exit code, stdout, stderr)."""
-    streams = {"stdout": b"", "stderr": b"", "exit": b""}
+    streams = {"stdout": bytearray(), "stderr": bytearray(), "exit": bytearray()}
     async with asyncio.timeout(DEADLINE):
         async for kind, data in await runtime.exec(task_id, request, given(*inputs)):
             streams[kind] += data
-    return int(streams["exit"]), streams["stdout"], streams["stderr"]
+    return int(streams["exit"]), bytes(streams["stdout"]), bytes(streams["stderr"])
 
 
 def shell(script: str, **fields: object) -> ExecRequest:
