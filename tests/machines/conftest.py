@@ -39,9 +39,7 @@ def boot(lan: Lan, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callabl
             stack.callback(_RUNNING.clear)
             directory: Path = tmp_path_factory.mktemp("guests")
             for number, image in enumerate(images, 1):
-                _RUNNING.append(
-                    stack.enter_context(Guest(lan, number, image, directory))
-                )
+                _RUNNING.append(stack.enter_context(Guest(lan, number, image, directory)))
             for guest in _RUNNING:
                 guest.wait_for_boot()
             return list(_RUNNING)

@@ -19,12 +19,12 @@ from tests.machines import packages
 from tests.machines.debian import CHECKOUT, SUPPORTED, Debian, base_system, cached, copy, enter, run
 
 _TESTS = (
+    "tests/integration/test_builds.py",
     "tests/integration/test_image*.py",
     "tests/integration/test_runtime*.py",
     "tests/integration/test_etcd_process.py",
     "tests/integration/test_membership.py",
     "tests/integration/test_store_contract.py",
-    "tests/e2e/test_command_line.py",
 )
 _TEST_TOOLS = ("pytest", "pytest-asyncio", "pytest-timeout", "hypothesis")
 _IMPORT_EVERYTHING = """
