@@ -16,6 +16,7 @@ from pyswarm.specs import ContainerSpec, ServiceSpec, TaskSpec, VolumeSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_error
 from tests.e2e.browser import looking
+from tests.e2e.cluster import until
 from tests.integration.made_up import NODES
 from tests.integration.test_page import _misses, visit
 from tests.unit.cli_manager import CliManager
@@ -172,6 +173,39 @@ def test_an_invalid_log_search_is_reported(page):
     page.get_by_role("link", name="Logs").first.click()
     page.get_by_label("Search the logs").fill("/[unclosed/")
     expect(page.get_by_role("alert")).to_contain_text("not a valid regular expression")
+
+
+def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
+    def answer(route, text, before):
+        route.fulfill(
+            json={
+                "tasks": [["t", "app", 1, "n"]],
+                "rows": [0, 10**15, 0, text],
+                "before": before,
+                "warnings": [],
+            }
+        )
+
+    held = []
+
+    def respond(route):
+        if "before=" not in route.request.url:
+            answer(route, "first search", before=1)
+        elif "find=first" in route.request.url:
+            held.append(route)
+        else:
+            answer(route, "second search", before=None)
+
+    page.route("**/api/logs?*", respond)
+    try:
+        page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1/logs?find=first", page.url))
+        until(lambda: page.wait_for_timeout(20) or held, "older lines are requested")
+        page.get_by_label("Search the logs").fill("second")
+        expect(page).to_have_url(re.compile("find=second"))
+        answer(held[0], "first search, older", before=None)
+        expect(page.get_by_role("listbox", name="Lines")).to_contain_text("second search")
+    finally:
+        page.unroute("**/api/logs?*")
 
 
 def test_a_viewer_gets_no_forms_or_buttons(page):

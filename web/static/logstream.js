@@ -70,6 +70,7 @@ export class LogStream extends EventTarget {
   #find = "";
   #matcher = null;
   #level = 0;
+  #filters = 0; // counts changes of the filter
   #before = null; // the cursor for the next page of history; null at the start of the logs
   #sparse = null; // {count, before}: the first `count` lines were loaded with a filter, so there are gaps between them
   #text = 0;
@@ -128,6 +129,7 @@ export class LogStream extends EventTarget {
   filter(find, level) {
     if (find === this.#find && level === this.#level) return;
     this.#look(find, level);
+    this.#filters++;
     if (this.#sparse) {
       this.#before = this.#sparse.before;
       this.lines.splice(0, this.#sparse.count);
@@ -160,6 +162,7 @@ export class LogStream extends EventTarget {
   async #begin(at) {
     const found = await this.#ask(at);
     if (!found) return;
+    this.#before = found.before;
     this.#add(reader()(found));
     if (at) this.#become("past");
     else this.#follow({ seconds: 10, tail: 10_000 });
@@ -170,8 +173,11 @@ export class LogStream extends EventTarget {
     if (this.loading || this.#before === null || this.#closed) return;
     const find = this.#text_to_find;
     const from = this.#before;
+    const filters = this.#filters;
     const found = await this.#ask(from, find);
     if (!found) return;
+    if (filters !== this.#filters) return this.#tell(); // this page is for the previous filter: the list asks again
+    this.#before = found.before;
     const lines = reader()(found);
     if (find) this.#sparse = { count: (this.#sparse?.count ?? 0) + lines.length, before: this.#sparse?.before ?? from };
     for (const line of lines) this.#text += line.text.length;
@@ -186,7 +192,6 @@ export class LogStream extends EventTarget {
     this.#tell();
     try {
       const found = await ask("GET", this.#address("/api/logs", { before, find }));
-      this.#before = found.before;
       this.#warn(found.warnings);
       return this.#closed ? null : found;
     } catch (error) {
