@@ -354,10 +354,15 @@ step-without-network:
 working-directories:
   dockerfile: |
     FROM base
+    RUN mkdir -m 700 /owned && chown app:extra /owned && ln -s owned /link
+    WORKDIR /owned
+    WORKDIR /link
     WORKDIR /passed
     WORKDIR /by-root
     USER app
     RUN touch /tmp/file
+    WORKDIR /etc
+    WORKDIR /tmp
     WORKDIR /last/deep
 
 ports-with-two-protocols:
