@@ -136,6 +136,8 @@ class Copy:
         except Conflict:
             if not since:
                 raise
+            # The source may still be cleaning up after the first attempt, and deletes its files by their number.
+            number += "full"
             await self._bring(number, "")
         return number
 

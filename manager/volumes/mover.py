@@ -34,6 +34,8 @@ SHORT = 1.0
 MOST_PASSES = 5
 REPOSITORY_WAIT = 30.0
 """Seconds that a restore waits for a backup to the same repository."""
+CLEANUP_WAIT = 60.0
+"""Seconds that the cleanup after a move may hold up the volume's next move or replica."""
 RETRY = 2.0
 """Seconds before a pass that broke off is made again."""
 
@@ -63,7 +65,8 @@ class VolumeMover(VolumeWork):
             before, after = change.of(Volume)
             if isinstance(change.obj, Volume):
                 self._news.set()
-            if before is not None and before.move is not None and (after is None or after.move is None):
+            target = after.move.to if after is not None and after.move is not None else ""
+            if before is not None and before.move is not None and before.move.to != target:
                 if before.move.phase == "copying" and (work := self._working.get(before.id)) is not None:
                     work.cancel()
                 self._clear(before, before.move.to, arrived=after is not None and _arrived(before, after))
@@ -71,11 +74,16 @@ class VolumeMover(VolumeWork):
     def _clear(self, volume: Volume, to: str, *, arrived: bool) -> None:
         """Remove what its former home has of a volume that has moved, unless it is to be a copy, and what has come of
         one that has not. Where a node does not answer it stays, and nobody uses it."""
-        copy = Copy(self._broker, volume.spec.name, volume.node_id, to)
-        if arrived and volume.spec.copies > 1:
-            self._clearing.start(copy.stay(volume.spec.labels, self._clock.now()))
-        else:
-            self._clearing.start(copy.clear() if arrived else copy.discard())
+        self._clearing.start(self._clean_up(volume, to, arrived=arrived))
+
+    async def _clean_up(self, volume: Volume, to: str, *, arrived: bool) -> None:
+        """Hold the volume's lock: a drain starts the next move immediately, and this would delete that move's files."""
+        copy, now = Copy(self._broker, volume.spec.name, volume.node_id, to), self._clock.now()
+        async with self._locks[volume.id]:
+            if arrived and volume.spec.copies > 1:
+                await within(CLEANUP_WAIT, copy.stay(volume.spec.labels, now))
+            else:
+                await within(CLEANUP_WAIT, copy.clear() if arrived else copy.discard())
 
     async def _carry_on(self, volume: Volume) -> None:
         """Do the work of the move's phase, and write down that it is done, or why it cannot be."""

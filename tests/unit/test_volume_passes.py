@@ -18,7 +18,7 @@ from manager.volumes.replicator import VolumeReplicator
 from pyswarm.api import AnswerMessage, Demand, NodeReply
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
-from pyswarm.errors import Invalid
+from pyswarm.errors import Conflict, Invalid
 from pyswarm.objects import Node, NodeState, NodeStatus, Secret, Volume, VolumeMove
 from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
@@ -267,3 +267,46 @@ async def test_a_hanging_backup_holds_up_no_replica_and_no_other_backup(
         await controller.submit(lambda tx: tx.put(replace(home, id="n2")))
         for _ in specs:
             assert await replicas.acquire()
+
+
+async def test_the_next_move_waits_for_the_cleanup_of_an_abandoned_one(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    ids, clock = RandomIds(), SystemClock()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    move = VolumeMove(to="b", group="v", phase="copied")
+    volume = Volume(id="v", spec=VolumeSpec(name="data"), node_id="a", move=move)
+    steps: asyncio.Queue[str] = asyncio.Queue()
+
+    async def discard(self: Copy) -> None:
+        steps.put_nowait("cleanup begins")
+        await asyncio.sleep(0.2)
+        steps.put_nowait("cleanup ends")
+
+    async def bring(self: Copy, number: str, since: str = "") -> str:
+        steps.put_nowait("next move")
+        return number
+
+    monkeypatch.setattr(Copy, "discard", discard)
+    monkeypatch.setattr(Copy, "bring", bring)
+    async with asyncio.timeout(30), run_concurrently(controller.run(), mover.run()):
+        await controller.submit(lambda tx: tx.put(volume))
+        await controller.submit(lambda tx: tx.put(replace(volume, move=None)))
+        assert await steps.get() == "cleanup begins"
+        await controller.submit(lambda tx: tx.put(replace(volume, move=VolumeMove(to="c", group="v"))))
+        assert [await steps.get(), await steps.get()] == ["cleanup ends", "next move"]
+
+
+async def test_a_pass_that_starts_over_has_its_own_number(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The source deletes the refused attempt's files by its number, possibly after the next attempt has begun."""
+    numbers: list[str] = []
+
+    async def attempt(self: Copy, number: str, since: str) -> None:
+        numbers.append(number)
+        if since:
+            raise Conflict("that pass did not arrive here")
+
+    monkeypatch.setattr(Copy, "_bring", attempt)
+    known = await Copy(LogBroker(RandomIds()), "data", "source", "target").bring("2", "1")
+    assert known == numbers[1] != numbers[0]
