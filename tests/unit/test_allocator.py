@@ -141,7 +141,7 @@ def test_the_older_of_two_that_ask_for_the_same_gets_it_and_the_other_says_why()
     rounds.put(web, *new(web, 1))
     assert reasons(rounds, web) == [
         "network second has no subnet: network second: ipam[0].subnet: 10.9.0.0/16 overlaps 10.9.0.0/24 "
-        "of network first: choose another, or none to have one chosen"
+        "of network first: choose another subnet, or omit it to get one automatically"
     ]
     rounds.delete(rounds.get(first))
     assert rounds.get(second).pools[0].subnet == "10.9.0.0/16"
