@@ -139,7 +139,7 @@ class MemoryServer:
         if fence is None:
             return
         if not any(c.key == fence.key and c.created == fence.create_revision for c in self._candidates):
-            raise Deposed("this manager does not lead any more: the write was refused")
+            raise Deposed("this manager is no longer the leader: the write was refused")
 
     def _stored_names(self, changes: Sequence[Change]) -> dict[ObjectKey, str]:
         keys = [key_of(change) for change in changes]

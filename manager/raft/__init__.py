@@ -1,1 +1,1 @@
-"""The managers' Raft group: etcd as a child process, who is a member, joining and leaving."""
+"""The managers' Raft group: the etcd child process, membership, joining and leaving."""

@@ -1,4 +1,4 @@
-"""How a member of etcd is set up: addresses, files and flags."""
+"""The configuration of an etcd member: addresses, files and flags."""
 
 from __future__ import annotations
 
@@ -20,23 +20,23 @@ RETAINED_REVISIONS = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EtcdConfig:
-    """One member. `initial_cluster` maps names to peer URLs and counts on the first start alone."""
+    """One member's configuration. `initial_cluster` maps names to peer URLs, and matters only for the first start."""
 
     name: str
     """The node's id."""
     directory: Path
-    """Owned by this class: data, TLS files, log, lock."""
+    """The directory for etcd's data, TLS files, log and lock."""
     address: str
     """The IP address at which the other managers reach this one."""
     listen_address: str = ""
-    """Where to listen besides 127.0.0.1; "" is `address`."""
+    """The address to listen on besides 127.0.0.1. "" means `address`."""
     client_port: int = CLIENT_PORT
     peer_port: int = PEER_PORT
     initial_cluster: Mapping[str, str] | None = None
-    """None: this member alone, a new cluster. Otherwise the member joins an existing one."""
+    """None starts a new cluster with only this member. Otherwise the member joins an existing one."""
     key_file: Path | None = None
-    """Where the private key for TLS is put for etcd to read; None is below `directory`. Kept off the disk where
-    managers can be locked."""
+    """Where etcd's TLS private key is written; None puts it below `directory`. Managers keep it off the disk, for
+    autolock."""
     quota: int = QUOTA
     retained_revisions: int = RETAINED_REVISIONS
 
@@ -72,7 +72,7 @@ def _host_port(address: str, port: int) -> str:
 def arguments(
     config: EtcdConfig, version: Version, force_new_cluster: bool, settings: RaftSettings | None = None
 ) -> list[str]:
-    """etcd's flags."""
+    """Return etcd's command-line flags."""
     listen = config.listen_address or config.address
     loopback = f"https://{config.local_endpoint}"
     clients = [loopback, f"https://{_host_port(listen, config.client_port)}"]
@@ -93,8 +93,8 @@ def arguments(
         **_tls_flags(config.directory / "tls", config.tls_key),
         "heartbeat-interval": str(HEARTBEAT_MS),
         "election-timeout": str(ELECTION_MS),
-        # What is committed lies in the log at once; the database may follow later than every 100 ms, at which an
-        # idle etcd wakes up only to find nothing to do.
+        # Commits are written to the log immediately, so the database can be flushed less often than the default 100 ms,
+        # which wakes an idle etcd for nothing.
         "backend-batch-interval": "1s",
         "max-txn-ops": "10000",
         "max-request-bytes": "10485760",
@@ -106,7 +106,7 @@ def arguments(
         "logger": "zap",
         "log-outputs": "stderr",
         "log-level": "warn",
-        # A member with several addresses may call from one that its certificate does not list.
+        # A member with several addresses may connect from one that its certificate does not list.
         skip_san if version >= (3, 6, 0) else f"experimental-{skip_san}": "true",
     }
     if version < (3, 6, 0):
@@ -118,7 +118,7 @@ def arguments(
 
 
 def _tls_flags(directory: Path, key: Path) -> dict[str, str]:
-    """Mutual TLS, and only certificates with etcd's name: those of managers, not of workers or people."""
+    """Return the flags for mutual TLS that accept only certificates with etcd's name, which only managers have."""
     flags: dict[str, str] = {}
     flags["client-crl-file"] = flags["peer-crl-file"] = str(directory / "crl.pem")
     for prefix in ("", "peer-"):

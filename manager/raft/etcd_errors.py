@@ -1,4 +1,4 @@
-"""What etcd's log says about why it went away."""
+"""Diagnoses why etcd exited from its log."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from pathlib import Path
 from pyswarm.errors import Fatal, PyswarmError, Unavailable
 
 _LEAST_SPACE = 64 * 1024
-"""Bytes free on its disk, below which etcd can hardly work."""
+"""The free disk space, in bytes, below which etcd can hardly work."""
 
 
 class MemberRemoved(Fatal):
-    """The cluster has removed this member for good; its data directory is of no more use."""
+    """The cluster has permanently removed this member, so its data directory is useless."""
 
 
 class PeersSilent(Unavailable):
-    """A joining member could not reach the others in time: it is started again."""
+    """A joining member could not reach the others in time, and is restarted."""
 
 
 _CORRUPT = re.compile(
@@ -39,7 +39,7 @@ _REASONS = (
     (r"bind: cannot assign requested address", "the machine does not have the address"),
     (r"no space left on device", "the disk is full: free some space"),
     (r"permission denied", "its files cannot be opened"),
-    (r"input/output error", "the disk reports errors: look at the kernel's log (dmesg)"),
+    (r"input/output error", "the disk reports errors: check the kernel log (dmesg)"),
     (r"read-only file system", "the file system is read-only"),
     (r"too many open files", "too many files are open: raise the limit (ulimit -n)"),
     (r"cannot allocate memory|out of memory", "the machine has no memory left"),
@@ -47,12 +47,12 @@ _REASONS = (
 
 
 def diagnose(text: str, directory: Path) -> PyswarmError:
-    """What the end of etcd's log says about why it stopped: Fatal where a new start cannot help."""
+    """Return the error that the end of etcd's log indicates. It is Fatal if a restart cannot help."""
     if "permanently removed" in text or "member has been removed" in text or "was removed from" in text:
         return MemberRemoved(
-            f"the other managers have taken this one out of their group, so its data in {directory} are of no more "
-            "use: it joins anew if its node is to be a manager; where no manager knows the node any more, run "
-            "`pyswarm leave --force`"
+            f"the other managers have removed this one from their group, so its data in {directory} can no "
+            "longer be used: it rejoins if its node is still a manager; if the node was removed from the "
+            "cluster, run `pyswarm leave --force`"
         )
     if "could not retrieve cluster information" in text:
         return PeersSilent("etcd cannot join: the other managers do not answer on their etcd peer port")
@@ -61,7 +61,7 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
         return Unavailable(f"etcd cannot run: {why}")
     first = next((i for i, line in enumerate(lines) if _TROUBLE.search(line)), None)
     trouble = "\n".join(lines[first:]) if first is not None else ""
-    said = _gist(lines[first]) if first is not None else "it said nothing"
+    said = _gist(lines[first]) if first is not None else "no error was logged"
     for pattern, reason in _REASONS:
         if found := re.search(pattern, trouble):
             return Unavailable(f"etcd cannot run: {reason} ({found[0]})")
@@ -71,20 +71,20 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
 
 
 def disk_trouble(directory: Path) -> str:
-    """Why nothing can be written there, not even etcd's log; "" if it can."""
+    """Return why nothing can be written to the directory, not even etcd's log, or "" if it is writable."""
     try:
         disk = os.statvfs(directory)
     except OSError as error:
         return f"{directory}: {error.strerror}"
     if disk.f_flag & os.ST_RDONLY:
-        return f"the file system of {directory} is read-only: look at the kernel's log (dmesg)"
+        return f"the file system of {directory} is read-only: check the kernel log (dmesg)"
     if disk.f_bavail * disk.f_frsize < _LEAST_SPACE:
         return f"the disk of {directory} is full: free some space"
     return ""
 
 
 def damaged(directory: Path, why: str) -> Fatal:
-    """The error for data that no restart will mend."""
+    """Return the error for corrupt data, which a restart cannot fix."""
     return Fatal(
         f"etcd's data in {directory} is damaged ({why}). With other managers up: `pyswarm leave --force` "
         "here and join again. Otherwise copy the directory to a safe place, run `pyswarm leave --force` and start "
@@ -93,7 +93,7 @@ def damaged(directory: Path, why: str) -> Fatal:
 
 
 def _gist(line: str) -> str:
-    """The message and error of one of etcd's JSON lines, or the line."""
+    """Return the message and error from one of etcd's JSON log lines, or else the line itself."""
     with contextlib.suppress(ValueError):
         entry = json.loads(line)
         if isinstance(entry, dict):

@@ -1,10 +1,8 @@
-"""The manager's own etcd: a child process that is checked, started, watched, restarted and stopped.
+"""Runs the manager's etcd as a child process: checks, starts, supervises and stops it.
 
-No two on one data directory and none left behind, whatever is killed: etcd gets SIGKILL from the kernel when
-the manager's thread that started it ends (`setpriv --pdeathsig`; etcd syncs before it answers, so that loses
-nothing), and it holds a file lock, inherited from the manager, that the next start waits for. Start it from
-the main thread.
-"""
+There are never two on one data directory, and none is left behind, whatever is killed. The kernel sends etcd SIGKILL
+when the thread that started it exits (`setpriv --pdeathsig`), which loses nothing because etcd syncs before it
+responds. It also inherits a file lock that the next start waits for. Start it from the main thread."""
 
 from __future__ import annotations
 
@@ -39,9 +37,9 @@ LOGS_KEPT = 3
 
 _BACKOFF_FIRST, _BACKOFF_MAX = 0.05, 5.0
 _STEADY = 10.0
-"""Seconds after which a running etcd counts as well, and the back-off starts anew."""
+"""Seconds after which a running etcd counts as healthy, and the restart backoff is reset."""
 _FIRST_DAY = 1_600_000_000.0
-"""The date of a revocation list without entries: any time in the past."""
+"""The date of an empty revocation list. Any time in the past works."""
 _LOCK_WAIT = 10.0
 _STOP_WAIT = 3.0
 _RESTART_WAIT = 30.0
@@ -51,12 +49,12 @@ _RESTART_WAIT = 30.0
 
 
 async def find_etcd() -> tuple[str, Version]:
-    """Path and version of the installed etcd. Raises MissingProgram or Fatal."""
+    """Return the path and version of the installed etcd. Raises MissingProgram or Fatal."""
     path = shutil.which("etcd")
     if path is None:
         raise MissingProgram("etcd", "etcd-server", "the managers keep the cluster's state in it")
     if shutil.which("setpriv") is None:
-        raise MissingProgram("setpriv", "util-linux", "it ties etcd's life to the manager's")
+        raise MissingProgram("setpriv", "util-linux", "it makes etcd exit with the manager")
     process = await asyncio.create_subprocess_exec(
         path, "--version", stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )
@@ -70,17 +68,17 @@ async def find_etcd() -> tuple[str, Version]:
 
 
 class EtcdProcess:
-    """One etcd child. `start`, then `supervise` in a task of the manager's, and `stop` at the end."""
+    """One etcd child process. Call `start`, run `supervise` in a task, and call `stop` at the end."""
 
     def __init__(self, config: EtcdConfig, tls: TLS) -> None:
         self.config = config
         self.restarts = 0
         self.trouble = ""
-        """Why it stopped last, if that was a moment ago."""
+        """Why it last exited, if that was recent."""
         self.tls = tls
-        """What it shows, and is to trust when it is started next."""
+        """The certificate that it presents, and the roots that it will trust after its next start."""
         self.trusted = tls.ca
-        """The root CAs (PEM) that it trusts: it reads them when it is started."""
+        """The root CAs (PEM) that it loaded when it started."""
         self._program: tuple[str, Version] | None = None
         self._process: asyncio.subprocess.Process | None = None
         self._spawning = asyncio.Lock()
@@ -96,10 +94,9 @@ class EtcdProcess:
         return process.pid if process is not None and process.returncode is None else None
 
     async def start(self, *, force_new_cluster: bool = False, timeout: float = 30.0) -> None:
-        """Start it and wait until it answers. Being without a quorum is no failure here: see `wait_ready`.
+        """Start etcd and wait until it responds. This does not require a quorum; see `wait_ready`.
 
-        Raises MissingProgram, Fatal (damaged data, another manager on this directory) or Unavailable.
-        """
+        Raises MissingProgram, Fatal (damaged data, or another manager using the directory) or Unavailable."""
         self._stopping = False
         self._program = await find_etcd()
         self._prepare()
@@ -113,7 +110,7 @@ class EtcdProcess:
             raise
 
     async def wait_ready(self, timeout: float = 30.0) -> None:
-        """Wait until this member knows of a leader. Raises Unavailable: too few managers are up."""
+        """Wait until this member knows a leader. Raises Unavailable if too few managers are up."""
         async with self._client() as client:
             deadline = self._deadline(timeout)
             while not deadline.expired():
@@ -122,12 +119,12 @@ class EtcdProcess:
                 await asyncio.sleep(0.05)
         raise Unavailable(
             "the managers have no quorum: more than half of them must be up; start the others, or if they "
-            "are lost for good run `pyswarm init --force-new-cluster` on this one"
+            "are permanently lost run `pyswarm init --force-new-cluster` on this one"
         )
 
     async def supervise(self) -> None:
-        """Restart it whenever it ends, with a growing pause; turn over its log. Runs until cancelled or
-        stopped; raises Fatal when a restart cannot help."""
+        """Restart etcd with backoff whenever it exits, and rotate its log. Runs until cancelled or stopped. Raises
+        Fatal if a restart cannot help."""
         delay = _BACKOFF_FIRST
         loop = asyncio.get_running_loop()
         while not self._stopping:
@@ -148,7 +145,7 @@ class EtcdProcess:
             self.restarts += 1
 
     async def stop(self) -> None:
-        """End it: gracefully, after 3 seconds by force. Harmless when it does not run."""
+        """Stop etcd gracefully, or kill it after 3 seconds. Does nothing if it is not running."""
         self._stopping = True
         async with self._spawning:
             process, self._process = self._process, None
@@ -159,14 +156,13 @@ class EtcdProcess:
             self._lock = None
 
     def update_tls(self, tls: TLS) -> None:
-        """Use a renewed certificate: etcd reads the files anew for each connection. What it trusts it reads when it
-        starts: see `restart`."""
+        """Install a renewed certificate, which etcd reloads for each connection. New trusted roots need a `restart`."""
         self.tls = tls
         self._write_tls()
 
     async def restart(self) -> None:
-        """End the child, gracefully; `supervise` starts it anew, and this waits until it answers. Raises Unavailable
-        when it does not."""
+        """Stop etcd gracefully, and wait until `supervise` has restarted it and it responds. Raises Unavailable if it
+        does not."""
         process = self._process
         if process is None or self._stopping:
             return
@@ -182,14 +178,14 @@ class EtcdProcess:
         )
 
     def set_revoked(self, serials: Iterable[str], now: float) -> None:
-        """Refuse new connections with these certificates (serial numbers, hexadecimal), and with no others.
-        etcd reads the list anew for each connection; it survives restarts."""
-        # etcd does not ask who signed the list, so our own key will do: few managers have opened the CA's.
+        """Set the certificates (hexadecimal serial numbers) that etcd rejects. It rereads the list for each connection,
+        and the list survives restarts."""
+        # etcd does not verify the list's signature, so our own key is enough; most managers never decrypt the CA's.
         signer = KeyPair(self.tls.cert, self.tls.key)
         self._write_revoked(revocation_list(signer, serials, now))
 
     def _write_revoked(self, pem: bytes) -> None:
-        """In DER, which every release of etcd reads, whatever the file is called."""
+        """Write the revocation list as DER, which every etcd release reads regardless of the file name."""
         data = x509.load_pem_x509_crl(pem).public_bytes(Encoding.DER)
         _write_changed(self.config.directory / "tls/crl.pem", data)
 
@@ -219,7 +215,7 @@ class EtcdProcess:
             _write_changed(path, data)
 
     async def _acquire(self) -> None:
-        """Take the directory's lock, which an etcd that is still ending holds. Kills an orphaned one."""
+        """Take the directory's lock, which an exiting etcd may still hold. An orphaned etcd is killed."""
         path = self.config.directory / "lock"
         lock = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         loop = asyncio.get_running_loop()
@@ -243,7 +239,8 @@ class EtcdProcess:
         self._lock = lock
 
     def _check_data(self) -> None:
-        """etcd without its log would start empty instead of complaining. Raises Fatal."""
+        """Raise Fatal if the write-ahead log is missing (etcd would silently start empty) or the data is from an
+        incompatible version."""
         wal = self.config.data_dir / "member/wal"
         if not (self.config.directory / "begun").exists():
             return
@@ -255,14 +252,13 @@ class EtcdProcess:
 
     @property
     def _former(self) -> Path:
-        """The version of etcd that has written the data."""
+        """The file with the version of etcd that wrote the data."""
         return self.config.directory / "version"
 
     # -------------------------------------------------------------------------------------- the child
 
     async def _launch(self, force_new_cluster: bool) -> None:
-        """Start the child. Who is cancelled meanwhile leaves no child that nobody knows of: `stop` waits
-        for it."""
+        """Start the child process. Cancellation never leaves an untracked child, because `stop` waits for the spawn."""
         async with self._spawning:
             await unbroken(self._spawn(force_new_cluster))
 
@@ -318,7 +314,7 @@ class EtcdProcess:
         return f"its log is {self.config.log}" + (f" and ends with: {last[:500]}" if last else "")
 
     def _note_begun(self, member_id: str) -> None:
-        """Remember that the data are good, and whose they are."""
+        """Record that the data directory is initialized, and its member id."""
         member = self.config.directory / "member"
         if not member.exists():
             write_private(member, member_id.encode())
@@ -330,23 +326,23 @@ class EtcdProcess:
         return EtcdClient([self.config.local_endpoint], self.tls)
 
     async def _until_exit(self) -> None:
-        """Until the child ends; looks after its log meanwhile."""
+        """Wait until the child exits, rotating its log meanwhile."""
         while (process := self._process) is not None:
-            self._turn_log()
+            self._rotate_log()
             if await within(_STEADY, process.wait()):
                 return
             self.trouble = ""
 
     def _new_log(self) -> str:
-        """What the last child wrote, at most the last 64 KiB."""
+        """Return the latest child's log output, at most the last 64 KiB."""
         with contextlib.suppress(FileNotFoundError), open(self.config.log, "rb") as file:
             end = file.seek(0, os.SEEK_END)
             file.seek(max(min(self._log_start, end), end - 65_536))
             return file.read().decode(errors="replace")
         return ""
 
-    def _turn_log(self) -> None:
-        """Copy a log that has grown and empty it: etcd keeps its file open (for appending)."""
+    def _rotate_log(self) -> None:
+        """Rotate a large log by copying and truncating it, because etcd keeps the file open for appending."""
         log = self.config.log
         if not log.exists() or log.stat().st_size < LOG_LIMIT:
             return
@@ -361,8 +357,8 @@ class EtcdProcess:
 
 
 def _environment() -> Mapping[str, str]:
-    """Settings by environment variables would override the flags. One thread of Go's does all that a manager asks of
-    its etcd as fast as several, which wake each other in vain: an idle etcd uses a fifth less with one."""
+    """Return etcd's environment. ETCD_ variables are removed, because they would override the flags. One Go thread is
+    as fast as several for a manager's load, and uses a fifth less CPU when idle."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("ETCD_")}
     inherited.pop("NOTIFY_SOCKET", None)  # systemd accepts notifications only from the manager itself
     return {"GOMAXPROCS": "1", **inherited}
@@ -372,13 +368,13 @@ async def _end(process: asyncio.subprocess.Process) -> None:
     for how in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError):
             process.send_signal(how)
-            process.send_signal(signal.SIGCONT)  # a stopped process takes a SIGTERM only once it is continued
+            process.send_signal(signal.SIGCONT)  # a stopped process handles SIGTERM only after SIGCONT
         if await within(_STOP_WAIT, process.wait()):
             return
 
 
 def _write_changed(path: Path, data: bytes) -> None:
-    """Write a file of etcd's, unless it is so already."""
+    """Write a file unless it already has this content."""
     if not path.exists() or path.read_bytes() != data:
         write_private(path, data)
 
@@ -392,7 +388,7 @@ def _try_lock(descriptor: int) -> bool:
 
 
 def _read_pids(path: Path) -> tuple[int, int] | None:
-    """(etcd, the manager that started it) as last written."""
+    """Return the last recorded pids of etcd and of the manager that started it."""
     try:
         etcd, manager = path.read_text().split()
         return int(etcd), int(manager)
@@ -401,7 +397,7 @@ def _read_pids(path: Path) -> tuple[int, int] | None:
 
 
 def _is_orphan(etcd: int, manager: int, data_dir: Path) -> bool:
-    """Whether that process is an etcd on the directory whose manager is gone."""
+    """Return whether the process is an etcd on this directory whose manager has exited."""
     try:
         command = Path(f"/proc/{etcd}/cmdline").read_bytes().split(b"\0")
         stat = Path(f"/proc/{etcd}/stat").read_text()

@@ -1,9 +1,8 @@
-"""A manager's way into and out of the Raft group, over the managers' API.
+"""Joins a manager to the Raft group through the managers' API, and detects its removal.
 
-Joining: ask for a place as a learner (and for the key that the store is sealed under), start etcd with what is
-answered, wait to be made a voter. Each step may be repeated, after a kill at any moment. The leader alone changes the
-group (`manager.raft.role_manager`); the etcd of a manager that was taken out ends by itself.
-"""
+To join, a manager requests a learner membership (and the store's encryption key), starts etcd with the response, and
+waits to be promoted to a voter. Each step can be repeated after a crash at any point. Only the leader changes the group
+(`manager.raft.role_manager`). The etcd of a removed manager exits by itself."""
 
 from __future__ import annotations
 
@@ -34,7 +33,7 @@ Ask = Callable[[str, object], Awaitable[Any]]
 _RETRY = 0.3
 _JOIN_TIME = 180.0
 ALONE = 5
-"""How many times rarer a manager without others looks whether there are any."""
+"""How many times less often a lone manager checks whether there are others."""
 
 
 # ------------------------------------------------------------------------------------ a manager that joins
@@ -49,13 +48,11 @@ async def join(
     progress: Callable[[str], None] = log.info,
     timeout: float = _JOIN_TIME,
 ) -> EtcdProcess:
-    """Make this manager a voter: the way from nothing, and from wherever a former attempt was killed. `keep` is
-    given the answer, for the keys in it, before etcd starts; who has begun already needs none. `addresses` are those
-    for joining and of the API.
+    """Make this manager a voter, starting from scratch or resuming an interrupted attempt. `keep` receives the response
+    with the keys before etcd starts, unless etcd has run before. `addresses` are the join and API addresses.
 
-    Returns the running etcd, which the caller supervises and stops. Raises what the others answered: Conflict,
-    PermissionDenied, or Unavailable when it took longer than `timeout`; MemberRemoved when the place was lost.
-    """
+    Returns the running etcd, which the caller supervises and stops. Raises the others' Conflict or PermissionDenied,
+    Unavailable after `timeout`, or MemberRemoved if the membership was lost."""
     if not begun(config):
         join_addr, api_addr = addresses
         _, version = await find_etcd()
@@ -66,7 +63,9 @@ async def join(
             api_addr=api_addr,
             etcd_version=shown(version),
         )
-        answer: JoinRaftResponse = await _insist(lambda: ask("Raft.Join", request), progress, timeout)
+        answer: JoinRaftResponse = await _retry_while_unavailable(
+            lambda: ask("Raft.Join", request), progress, timeout
+        )
         keep(answer)
         _make_room(config, answer.member_id)
         config = replace(config, initial_cluster={m.name: m.peer_url for m in answer.members})
@@ -86,18 +85,18 @@ async def join(
 
 
 def begun(config: EtcdConfig) -> bool:
-    """Whether this manager's etcd has run before, and its data are good: then they say whom it belongs to."""
+    """Return whether this manager's etcd has run before and its data is still valid, so that it knows its cluster."""
     return (config.directory / "begun").exists() and not (config.directory / "removed").exists()
 
 
 def removed(config: EtcdConfig) -> None:
-    """Remember that the cluster has taken this manager's member out: its data are of no more use."""
+    """Record that the cluster has removed this manager's member, so its data is no longer valid."""
     with contextlib.suppress(FileNotFoundError):  # the whole directory is gone
         (config.directory / "removed").touch()
 
 
 def held(config: EtcdConfig) -> str:
-    """The id of the member that the data on disk are of; "" without any that are of use."""
+    """Return the member id that the data on disk belongs to, or "" if there is no valid data."""
     if (config.directory / "removed").exists():
         return ""
     with contextlib.suppress(FileNotFoundError):
@@ -106,8 +105,8 @@ def held(config: EtcdConfig) -> str:
 
 
 def _make_room(config: EtcdConfig, member_id: str) -> None:
-    """Start from empty data, unless they are this member's. A former member's are put aside, in `former`, until
-    the node leaves or is demoted."""
+    """Ensure an empty data directory unless the data belongs to this member. A previous member's data is moved to
+    `former`, and kept until the node leaves or is demoted."""
     if held(config) == member_id:
         return
     directory = config.directory
@@ -121,7 +120,7 @@ def _make_room(config: EtcdConfig, member_id: str) -> None:
 
 
 async def until_voter(config: EtcdConfig, tls: TLS, timeout: float = _JOIN_TIME) -> None:
-    """Wait until this running member is a voter, to which the leader makes it. Raises Unavailable in the end."""
+    """Wait until the leader has promoted this running member to a voter. Raises Unavailable on a timeout."""
     try:
         async with EtcdClient([config.local_endpoint], tls) as client, asyncio.timeout(timeout):
             while True:
@@ -142,9 +141,9 @@ async def watch_place(
     others: Callable[[], bool] = lambda: True,
     period: float = 3.0,
 ) -> None:
-    """Returns when the others say that this manager's member is one no more, which they are asked whenever its etcd
-    knows of no leader (it does not even answer then, after a start): those that took it out do not speak to it.
-    Runs for ever else. `others` tells whether there are any."""
+    """Return once the other managers report that this manager's member was removed; otherwise run forever. They are
+    asked whenever its etcd has no leader, because the group no longer talks to a removed member. `others` returns
+    whether there are any other managers."""
     async with EtcdClient([config.local_endpoint], tls()) as client:
         while True:
             if not others():
@@ -162,8 +161,10 @@ async def watch_place(
                     return
 
 
-async def _insist(call: Callable[[], Awaitable[Any]], progress: Callable[[str], None], timeout: float) -> Any:
-    """Repeat a call while the others are not ready, saying why once for each reason."""
+async def _retry_while_unavailable(
+    call: Callable[[], Awaitable[Any]], progress: Callable[[str], None], timeout: float
+) -> Any:
+    """Retry a call while the others are unavailable, reporting each distinct reason once."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout
     told: set[str] = set()

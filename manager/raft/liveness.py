@@ -1,13 +1,11 @@
-"""Whether another machine still answers: a sign of a manager's end that comes sooner than the end of its lease, and of
-life where an agent is too busy for its heartbeat.
+"""TCP probes of other machines. They detect a dead leader before its lease expires, and a live machine whose agent is
+too busy to send heartbeats.
 
-The lease of a leader that was killed, or whose machine is gone, is held for seconds still, more in a large cluster,
-and a new etcd leader gives it its whole time once more. Who stands next in line probes its port meanwhile. The
-kernel answers for a process that is busy, or stopped: such a one keeps the lead until its lease runs out. But a
-connection that is refused means that the process is gone, and silence, twice, that the machine is. Nothing that is
-true depends on it: writes are fenced and reads confirmed, so that a mistake costs a change of the leader and no
-more. An address that has never answered says nothing: a firewall may be in the way.
-"""
+A dead leader's lease lasts for seconds, longer in a large cluster, and a new etcd leader restarts its full time. The
+next candidate therefore probes the leader's port. The kernel accepts connections for a busy or stopped process, so such
+a leader stays until its lease expires. A refused connection means that the process is gone, and two timeouts that the
+machine is. Correctness does not depend on this: writes are fenced and reads confirmed, so a mistake only costs a leader
+change. An address that has never responded is ignored, because a firewall may block it."""
 
 from __future__ import annotations
 
@@ -23,9 +21,9 @@ from pyswarm.host.nodeconfig import Ports
 PERIOD = 0.5
 """Seconds between two probes."""
 PATIENCE = 0.5
-"""Seconds that a probe may remain unanswered."""
+"""The timeout of a probe in seconds."""
 SILENCES = 2
-"""Probes without an answer, one after the other, that count as the end."""
+"""Consecutive timeouts after which the machine counts as gone."""
 
 
 class Sign(enum.Enum):
@@ -35,7 +33,7 @@ class Sign(enum.Enum):
 
 
 async def until_gone(address: str) -> None:
-    """Returns when nobody is there any more, at an address (host:port) that has answered since this was called."""
+    """Return once an address (host:port) that has responded during this call stops responding."""
     known, silences = False, 0
     while True:
         sign = await asyncio.to_thread(probe, address)
@@ -47,7 +45,7 @@ async def until_gone(address: str) -> None:
 
 
 def probe(address: str) -> Sign:
-    """Connect, and hang up. Blocks; a thread that is held up meanwhile does not take that for silence."""
+    """Open and close a connection. Blocks; a stall of the calling thread is not mistaken for a timeout."""
     host, _, port = address.rpartition(":")
     try:
         with socket.create_connection((host.strip("[]"), int(port)), PATIENCE):
@@ -59,8 +57,8 @@ def probe(address: str) -> Sign:
 
 
 async def answering(hosts: Collection[str]) -> set[str]:
-    """Those of some machines (IP addresses) that answer, be it that nobody listens there. Always takes PATIENCE, and
-    looks at what the kernel has heard until then: who is late to look does not take that for silence."""
+    """Return the machines (IP addresses) that respond, even with a refused connection. It always takes PATIENCE and
+    then reads the sockets' state, so a stall of the caller is not mistaken for a timeout."""
     answered: set[str] = set()
     with ExitStack() as stack:
         probes: dict[str, socket.socket] = {}

@@ -1,8 +1,6 @@
-"""The cluster's settings for the log of Raft, as etcd takes them.
+"""Converts the cluster's Raft log settings to etcd flags.
 
-etcd hears of them when it starts, and the cluster cannot be asked before that: so each manager keeps a copy beside
-etcd's data.
-"""
+etcd needs them when it starts, before the cluster can be queried, so each manager keeps a copy next to etcd's data."""
 
 from __future__ import annotations
 
@@ -21,7 +19,7 @@ _CATCH_UP_SINCE = (3, 5, 14)
 
 
 def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
-    """Those that this version of etcd knows; it decides by itself where nothing else was asked for."""
+    """Return the flags that this version of etcd supports. Unchanged optional settings are left to etcd's defaults."""
     found = {"snapshot-count": str(settings.snapshot_interval)}
     if settings.keep_old_snapshots:
         found["max-snapshots"] = str(settings.keep_old_snapshots + 1)
@@ -32,14 +30,14 @@ def flags(settings: RaftSettings, version: Version) -> Mapping[str, str]:
 
 
 def keep(directory: Path, settings: RaftSettings) -> None:
-    """For the next start of the etcd in the directory."""
+    """Save the settings for the next start of the etcd in this directory."""
     if settings != kept(directory):
         values = {each.name: getattr(settings, each.name) for each in own_fields(RaftSettings)}
         write_private(directory / _FILE, json.dumps(values).encode())
 
 
 def kept(directory: Path) -> RaftSettings:
-    """What was kept last; the defaults where that cannot be read."""
+    """Return the saved settings, or the defaults if they cannot be read."""
     try:
         found = json.loads((directory / _FILE).read_bytes())
         values: dict[str, Any] = {each.name: int(found[each.name]) for each in own_fields(RaftSettings)}

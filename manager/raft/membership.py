@@ -1,9 +1,8 @@
-"""The managers' Raft group: who belongs to it, growing and shrinking it, its health and upkeep.
+"""Manages the Raft group: its members, their health, and maintenance.
 
-A manager joins as a learner, which counts for nothing until it has caught up, and is then promoted to a
-voter; so a join that fails on the way does no harm. etcd refuses the next change until all members have been
-connected for five seconds: that is said, and whoever wants the change asks again.
-"""
+A manager joins as a non-voting learner and is promoted once it has caught up, so a failed join does no harm. etcd
+rejects the next change until all members have been connected for five seconds; that is reported, and the caller
+retries."""
 
 from __future__ import annotations
 
@@ -37,7 +36,7 @@ log = logging.getLogger(__name__)
 _DEFRAGMENT_TIME = 300.0
 ADDRESS_RETRY = 1.0
 ROOM_CHECK = 10.0
-"""Seconds between two looks at whether the store has reached its quota."""
+"""Seconds between checks of whether the store has reached its quota."""
 _WAITS = (
     ("unhealthy cluster", "waiting until all managers have been connected for 5 seconds"),
     ("not enough started members", "waiting until the manager that joined last has started"),
@@ -49,7 +48,7 @@ _WAITS = (
 
 @dataclass(frozen=True, slots=True)
 class MemberState:
-    """One manager's etcd. What `reachable` and after says is unknown unless it came from `status`."""
+    """One manager's etcd member. `reachable` and the later fields are set only by `status`."""
 
     id: str
     """Hexadecimal, as in `ManagerStatus.raft_id`."""
@@ -66,14 +65,14 @@ class MemberState:
 
 @dataclass(frozen=True, slots=True)
 class JoinPlan:
-    """What a joining manager needs for its EtcdConfig, and its id for the promotion."""
+    """The `initial_cluster` for a joining manager's EtcdConfig, and its member id for the promotion."""
 
     member_id: str
     initial_cluster: Mapping[str, str]
 
 
 class Membership:
-    """The Raft group as seen and changed through any of its members."""
+    """Reads and changes the Raft group through any of its members."""
 
     def __init__(self, client: EtcdClient) -> None:
         self._client = client
@@ -83,14 +82,14 @@ class Membership:
     # ---------------------------------------------------------------------------------------- looking
 
     async def members(self) -> list[MemberState]:
-        """By id, with nothing known of their health."""
+        """Return the members sorted by id, without their health."""
         answer = await self._client.call(
             MEMBER_LIST, pb.MemberListRequest(linearizable=True), repeatable=True
         )
         return sorted((_state(member) for member in answer.members), key=lambda m: m.id)
 
     async def status(self, timeout: float = 1.0) -> list[MemberState]:
-        """All members with their health, each asked directly and at the same time."""
+        """Return all members with their health, querying each directly and concurrently."""
         members = await self.members()
         return list(await asyncio.gather(*(self._ask(member, timeout) for member in members)))
 
@@ -109,8 +108,8 @@ class Membership:
         )
 
     async def follow(self, own: str, period: float = 5.0) -> None:
-        """Keep the client's endpoints those of the voters, `own` first, for ever: managers come and go. While there is
-        but one, the others can only come through it, which is through this object."""
+        """Run forever, keeping the client's endpoints equal to the voters, with `own` first. With a single member it
+        does not poll, because others can then only join through this object."""
         while True:
             self._changed.clear()
             pause: float | None = period
@@ -122,11 +121,11 @@ class Membership:
                 if len(members) == 1:
                     pause = None
             except Unavailable as error:
-                log.debug("the managers' addresses are not known: %s", error)
+                log.debug("cannot read the managers' addresses: %s", error)
             await within(pause, self._changed.wait())
 
     async def find(self, member: str) -> MemberState:
-        """By id or name. Raises NotFound."""
+        """Find a member by id or name. Raises NotFound."""
         for found in await self.members():
             if member in (found.id, found.name):
                 return found
@@ -136,7 +135,8 @@ class Membership:
 
     @contextlib.contextmanager
     def _changing(self) -> Generator[None]:
-        """Has `follow` look afterwards. What etcd refuses for the moment becomes Unavailable, in words for people."""
+        """Wrap a membership change: turn etcd's temporary refusals into Unavailable with a readable message, and wake
+        `follow` afterwards."""
         try:
             yield
         except (Unavailable, Conflict) as error:
@@ -148,8 +148,8 @@ class Membership:
             self._changed.set()
 
     async def add(self, name: str, peer_url: str) -> JoinPlan:
-        """Make room for a manager as a learner. May be repeated for the same one. Raises Conflict when the
-        name or address is a full member's, Unavailable when the others are not ready for it."""
+        """Add a manager as a learner. Idempotent. Raises Conflict if a voter has the name or address, and Unavailable
+        if the group is not ready."""
         with self._changing():
             members = await self.members()
             known = next((m for m in members if peer_url == m.peer_url or name == m.name), None)
@@ -165,14 +165,14 @@ class Membership:
             return plan(known.id, name, members)
 
     async def promote(self, member_id: str) -> None:
-        """Make a learner a voter once it has caught up. Harmless when it is one."""
+        """Promote a learner that has caught up to a voter. Does nothing if it is already one."""
         with self._changing():
             if (await self.find(member_id)).learner:
                 await self._client.call(MEMBER_PROMOTE, pb.MemberPromoteRequest(ID=int(member_id, 16)))
 
     async def remove(self, member: str) -> None:
-        """Take a member (id or name) out; its etcd ends by itself. Harmless when it is out. The lead, if it
-        has it, is handed over first. Raises Conflict for the last voter."""
+        """Remove a member by id or name; its etcd then exits by itself. Does nothing if it is already removed. If it is
+        the Raft leader, leadership is transferred first. Raises Conflict for the last voter."""
         with self._changing():
             try:
                 found = await self.find(member)
@@ -186,7 +186,7 @@ class Membership:
             await self._client.call(MEMBER_REMOVE, pb.MemberRemoveRequest(ID=int(found.id, 16)))
 
     async def _hand_over(self, leaving: MemberState, states: Sequence[MemberState]) -> None:
-        """Let another voter lead, so that the removal does not cost an election time-out."""
+        """Transfer Raft leadership to another voter, so that the removal does not cause an election timeout."""
         leads = next((s for s in states if s.leader), None)
         heirs = [s for s in states if s.reachable and not s.learner and s.id != leaving.id]
         if leads is None or leads.id != leaving.id or not heirs:
@@ -195,31 +195,31 @@ class Membership:
         await self._client.call_member(leads.endpoint, MOVE_LEADER, request)
 
     async def keep_address(self, name: str, peer_url: str) -> None:
-        """Have the others look for a member where it is now, should its machine have another address."""
+        """Update this member's peer URL in the group if its machine's address has changed."""
         while True:
             with contextlib.suppress(Unavailable):
-                with contextlib.suppress(NotFound):  # it is to be none
+                with contextlib.suppress(NotFound):  # it is being removed
                     member = await self.find(name)
                     if member.peer_url != peer_url:
                         await self.move(member.id, peer_url)
-                        log.info("the other managers find this one at %s now", peer_url)
+                        log.info("updated this manager's peer address to %s", peer_url)
                 return
             await asyncio.sleep(ADDRESS_RETRY)
 
     async def move(self, member_id: str, peer_url: str) -> None:
-        """A member's address has changed."""
+        """Change a member's peer URL."""
         request = pb.MemberUpdateRequest(ID=int(member_id, 16), peerURLs=[peer_url])
         await self._client.call(MEMBER_UPDATE, request)
 
     # ------------------------------------------------------------------------------------------ upkeep
 
     async def keep_room(self, own: str, period: float = ROOM_CHECK) -> None:
-        """Make room for ever, whenever the store has reached its quota: it takes no writes until then. The managers
-        all do this; the one whose member (`own`, host:port) leads Raft acts."""
+        """Run forever, freeing space whenever the store reaches its quota and rejects writes. Every manager runs this,
+        but only the one whose member (`own`, host:port) is the Raft leader acts."""
         while True:
             full = False
             try:
-                full = await self._is_to_make_room(own)
+                full = await self._should_free_space(own)
                 if full:
                     log.error("the store has reached its disk quota and takes no writes: making room")
                     await self.make_room()
@@ -229,23 +229,23 @@ class Membership:
                 log.warning("could not %s, will retry: %s", step, error)
             await asyncio.sleep(in_step(period))
 
-    async def _is_to_make_room(self, own: str) -> bool:
-        """Whether the store is full and that member leads. Asked of the member alone: the list of alarms would cost
-        an entry in Raft's log."""
+    async def _should_free_space(self, own: str) -> bool:
+        """Return whether the store is full and this member is the Raft leader. Only its status is queried, because
+        listing alarms would write a Raft log entry."""
         status = await self._client.call_member(own, STATUS, pb.StatusRequest())
         return status.leader == status.header.member_id and any("NOSPACE" in error for error in status.errors)
 
     async def make_room(self) -> None:
-        """Forget all but the present state, give the space back, and let writes in again."""
+        """Compact the history, defragment, and allow writes again."""
         answer = await self._client.call(RANGE, pb.RangeRequest(key=b"/", count_only=True), repeatable=True)
         request = pb.CompactionRequest(revision=answer.header.revision, physical=True)
-        with contextlib.suppress(PyswarmError):  # somebody else has just done it
+        with contextlib.suppress(PyswarmError):  # another manager has just done it
             await self._client.call(COMPACT, request)
         await self.defragment()
 
     async def defragment(self) -> None:
-        """Give freed disk space back, one member after the other, the leader last (each stands still for
-        about a second per 100 MB), then lift the alarm of a full store where there is room again."""
+        """Defragment the members one at a time, the leader last (each blocks for about a second per 100 MB). Then clear
+        the NOSPACE alarms."""
         for member in sorted(await self.status(), key=lambda m: m.leader):
             if member.endpoint and member.reachable:
                 await self._client.call_member(
@@ -259,19 +259,19 @@ class Membership:
                 await self._client.call(ALARM, request)
 
     async def alarms(self) -> Mapping[str, str]:
-        """Raised alarms: member id -> `NOSPACE` or `CORRUPT`."""
+        """Return the active alarms: member id -> `NOSPACE` or `CORRUPT`."""
         answer = await self._client.call(ALARM, pb.AlarmRequest(), repeatable=True)
         return {f"{a.memberID:x}": pb.AlarmType.Name(a.alarm) for a in answer.alarms}
 
 
 def _addresses(members: Iterable[MemberState], first: str) -> list[str]:
-    """The voters' client addresses, after `first` (if given)."""
+    """Return the voters' client addresses, preceded by `first` if given."""
     voters = [m.endpoint for m in members if m.endpoint and not m.learner]
     return list(dict.fromkeys([*([first] if first else []), *voters]))
 
 
 def plan(member_id: str, name: str, members: Iterable[MemberState]) -> JoinPlan:
-    """What a new member starts with. It has no name yet: etcd wants its own."""
+    """Return a new member's join plan. The member has no name yet, so `name` is filled in as etcd requires."""
     urls = {name if m.id == member_id else m.name or m.id: m.peer_url for m in members}
     return JoinPlan(member_id, urls)
 

@@ -1,8 +1,7 @@
-"""The leader's care for the managers' Raft group: its members are those that the nodes' roles ask for.
+"""Keeps the Raft group's members in line with the nodes' roles. Runs on the leader.
 
-One member at a time, as `manager.raft.roles` decides: it makes room for managers that ask, promotes those that have
-caught up, and takes out those whose nodes were demoted or removed.
-"""
+It changes one member at a time, as `manager.raft.roles` decides: it adds managers that ask to join, promotes those that
+have caught up, and removes those whose nodes were demoted or removed."""
 
 from __future__ import annotations
 
@@ -36,27 +35,27 @@ from pyswarm.transport.rpc import Peer
 log = logging.getLogger(__name__)
 
 _PATIENCE = 4.0
-"""Seconds that one request waits for the group to be ready for a change; the asking side repeats it."""
+"""Seconds that a join request waits for the group to be ready. The caller then retries."""
 TEND_PERIOD = 2.0
 LONE_PERIOD = 60.0
-"""Seconds between two looks at the Raft group while it has one manager, who would not lead were it not well, and
-without whom nobody comes or goes."""
+"""Seconds between checks while the group has a single manager. It must be healthy to be the leader, and all joins go
+through it."""
 LEARNER_TIME = 30.0
-"""Seconds that a member which was to join has to come up, before it is taken out and others may join."""
+"""Seconds that a new learner has to start before it is removed so that others can join."""
 _RETRY = 0.3
 
 
 async def _unheeded(alone: bool) -> None:
-    """For who does not need to know."""
+    """The default `alone` callback, which does nothing."""
 
 
 class Resign(Exception):
-    """The leading manager is to be taken out of the group itself: another one does that better."""
+    """The leader itself must be removed from the group, so it hands that job to another manager."""
 
 
 class RoleManager:
-    """The leader's: keeps Raft's members those that the nodes' records ask for, and the records true. Also the
-    gRPC service `Raft`: callers are managers by their certificates."""
+    """Keeps Raft membership in line with the node records, and their manager status up to date. It also implements the
+    gRPC service `Raft`, whose callers have manager certificates."""
 
     def __init__(
         self,
@@ -70,9 +69,9 @@ class RoleManager:
         alone: Callable[[bool], Awaitable[None]] = _unheeded,
         period: float = TEND_PERIOD,
     ) -> None:
-        """`nodes` reads the node records, `write` stores changed ones (compare-and-set); `seal_keys` are what the
-        store is sealed with. `own` is the node that leads: when it is to be taken out, `run` raises Resign; "" lets
-        it take itself out. `alone` is told when this is the only manager, and before it lets another one in."""
+        """`nodes` reads the node records, and `write` stores changed ones (compare-and-set). `seal_keys` returns the
+        store's encryption keys. `own` is the leader's node id: if that must be removed, `run` raises Resign; with "" it
+        removes itself. `alone` is called when this becomes the only manager, and before another one is added."""
         self._membership = membership
         self._nodes = nodes
         self._write = write
@@ -81,27 +80,27 @@ class RoleManager:
         self._own = own
         self._alone = alone
         self._told: bool | None = False
-        """What `alone` was told last; None: it is not known to have taken that in."""
+        """The last value passed to `alone`, or None if that call may have failed."""
         self._period = period
         self._joiners: dict[str, Joiner] = {}
-        """Managers that wait for their place now, by node id."""
+        """The managers that are waiting to join, by node id."""
         self._learners: dict[str, float] = {}
-        """Since when each learner is known (monotonic)."""
+        """When each learner was first seen (monotonic)."""
         self._why = ""
-        """What the group's next change waits for."""
+        """What the group's next change is waiting for."""
         self._news = asyncio.Event()
         self._looked = asyncio.Event()
-        """Set, and replaced, after each look at the group."""
+        """Set, and then replaced, after each check of the group."""
 
     # ---------------------------------------------------------------------------------------- the service
 
     async def join(self, request: JoinRaftRequest, peer: Peer) -> JoinRaftResponse:
-        """The place of the manager that asks, made for it where there is none. Raises Unavailable, with the
-        reason, while that has to wait."""
+        """Return the calling manager's membership, adding it if necessary. Raises Unavailable with the reason while it
+        has to wait."""
         url = urlsplit(request.peer_url)
         if url.scheme != "https" or not url.hostname or not url.port:
             raise Invalid(
-                f"{request.peer_url!r} is not an address for etcd: it has the form https://host:port"
+                f"{request.peer_url!r} is not an address for etcd: it must have the form https://host:port"
             )
         joiner = Joiner(
             peer.node_id, request.peer_url, request.member_id, request.join_addr, request.api_addr
@@ -122,14 +121,14 @@ class RoleManager:
                 del self._joiners[joiner.node_id]
 
     async def _name(self, node_id: str) -> str:
-        """What people call the node."""
+        """Return the node's hostname, or else its id."""
         names = {node.id: node.description.hostname for node in await self._nodes()}
         return names.get(node_id) or node_id
 
     async def _place(self, joiner: Joiner) -> JoinRaftResponse | None:
         records = await self._nodes()
         if not any(node.id == joiner.node_id and node.spec.role == "manager" for node in records):
-            raise PermissionDenied(f"node {joiner.node_id} is not to be a manager (any more)")
+            raise PermissionDenied(f"node {joiner.node_id} does not have the manager role")
         members = await self._membership.members()
         refuse_taken(joiner, members, records)
         found = place(joiner, members)
@@ -147,7 +146,7 @@ class RoleManager:
     # ------------------------------------------------------------------------------------------- the loop
 
     def noticed(self) -> None:
-        """A node's role may have changed: look at once."""
+        """Check the group immediately, because a node's role may have changed."""
         self._news.set()
 
     async def run(self) -> None:
@@ -157,14 +156,14 @@ class RoleManager:
             try:
                 pause = await self._tend(await self._nodes())
             except (Unavailable, Conflict) as error:
-                log.warning("the managers' health is not known: %s", error)
+                log.warning("cannot check the managers' health: %s", error)
             finally:
                 looked, self._looked = self._looked, asyncio.Event()
                 looked.set()
             await within(pause, self._news.wait())
 
     async def _tend(self, records: Sequence[Node]) -> float:
-        """One look, and at most one change; returns when to look again (seconds)."""
+        """Check the group and make at most one change. Returns the seconds until the next check."""
         members = await self._membership.status()
         step = self._step(records, members)
         done = False
@@ -196,23 +195,23 @@ class RoleManager:
         return next_step(records, members, self._joiners.values(), late)
 
     async def _take(self, step: Step, members: Sequence[MemberState]) -> bool:
-        """Make one change; False when the group is not ready for it. Raises Resign."""
+        """Make one change. Returns False if the group is not ready for it. Raises Resign."""
         try:
             match step:
                 case Add(joiner):
                     await self._tell(alone=False)
                     await self._membership.add(joiner.node_id, joiner.peer_url)
-                    log.info("node %s joins the managers", joiner.node_id)
+                    log.info("node %s is joining the managers", joiner.node_id)
                 case Promote(member):
                     await self._membership.promote(member.id)
-                    log.info("manager %s is a voter now", member.name)
+                    log.info("manager %s is now a voter", member.name)
                 case Remove(member, why):
                     if self._own and member.name == self._own:
                         raise Resign
                     await self._membership.remove(member.id)
                     log.info("removed %s from the managers: %s", member.name or member.peer_url, why)
         except NotFound:
-            return True  # it is out already: look again
+            return True  # it was already removed: check again
         except (Unavailable, Conflict) as error:
             if str(error) != self._why:
                 log.info("%s", error)

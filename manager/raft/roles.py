@@ -1,10 +1,8 @@
-"""Who is to be a member of the managers' Raft group: the next change, one at a time, and what the records say.
+"""Decides the next change to the Raft group, and the manager status to record for each node.
 
-The recorded role of the nodes is what is wanted, the list of members is what there is, and nothing else counts:
-asked again after any interruption, by any leader, these functions go on from where the group stands. A member is
-known by its name, which is its node's id; one that has not started yet has none, and is known by its address
-alone. A manager that has lost its data, or whose member was taken out, gets a new member, never its former one.
-"""
+The nodes' roles are the desired state and the member list is the actual state. Nothing else is used, so any leader can
+continue after an interruption. A member's name is its node's id; one that has not started has no name and is identified
+by its address. A manager that lost its data or was removed gets a new member, never its old one."""
 
 from __future__ import annotations
 
@@ -18,12 +16,12 @@ from pyswarm.objects import ManagerStatus, Node
 
 @dataclass(frozen=True, slots=True)
 class Joiner:
-    """A manager that asks for its place."""
+    """A manager that is asking to join."""
 
     node_id: str
     peer_url: str
     member_id: str = ""
-    """The member whose data it has; "" when it has none."""
+    """The member whose data it has, or ""."""
     addr: str = ""
     api: str = ""
     """Its addresses, as in `ManagerStatus`."""
@@ -31,21 +29,21 @@ class Joiner:
 
 @dataclass(frozen=True, slots=True)
 class Add:
-    """Make room for a manager, as a learner."""
+    """Add a manager as a learner."""
 
     joiner: Joiner
 
 
 @dataclass(frozen=True, slots=True)
 class Promote:
-    """Make a learner a voter, which etcd refuses until it has caught up."""
+    """Promote a learner to a voter. etcd rejects this until it has caught up."""
 
     member: MemberState
 
 
 @dataclass(frozen=True, slots=True)
 class Remove:
-    """Take a member out; its etcd ends by itself."""
+    """Remove a member. Its etcd then exits by itself."""
 
     member: MemberState
     why: str
@@ -55,8 +53,7 @@ Step = Add | Promote | Remove
 
 
 def place(joiner: Joiner, members: Iterable[MemberState]) -> MemberState | None:
-    """The member that a manager may start as: the one whose data it has, or one at its address that nobody has
-    started yet."""
+    """Return the member that a manager can start as: the one whose data it has, or an unstarted one at its address."""
     for member in members:
         if member.id == joiner.member_id or (not member.name and member.peer_url == joiner.peer_url):
             return member
@@ -64,7 +61,7 @@ def place(joiner: Joiner, members: Iterable[MemberState]) -> MemberState | None:
 
 
 def refuse_taken(joiner: Joiner, members: Iterable[MemberState], nodes: Iterable[Node]) -> None:
-    """Raises Conflict when the address is that of another manager."""
+    """Raise Conflict if another manager has the joiner's address."""
     managers = _managers(nodes)
     for member in members:
         if member.peer_url == joiner.peer_url and member.name != joiner.node_id and member.name in managers:
@@ -75,7 +72,7 @@ def refuse_taken(joiner: Joiner, members: Iterable[MemberState], nodes: Iterable
 
 
 def versions(nodes: Iterable[Node]) -> dict[str, str]:
-    """The managers' versions of etcd, by the nodes' names."""
+    """Return the managers' etcd versions by node name."""
     return {
         node.description.hostname or node.id: node.manager_status.etcd_version
         for node in nodes
@@ -89,8 +86,8 @@ def next_step(
     joiners: Iterable[Joiner] = (),
     late: Collection[str] = (),
 ) -> Step | None:
-    """The next change; None when there is none to make, or none that leaves a healthy quorum. `late` are the ids
-    of learners that have had their time to catch up. Nothing while nothing is known of the nodes."""
+    """Return the next change, or None if none is needed or keeps a healthy quorum. `late` are the ids of learners whose
+    time to catch up is over. Nothing is changed while no manager node is known."""
     managers = _managers(nodes)
     if not managers:
         return None
@@ -111,19 +108,19 @@ def _managers(nodes: Iterable[Node]) -> set[str]:
 def _learner_to_remove(
     members: Sequence[MemberState], managers: set[str], late: Collection[str]
 ) -> Remove | None:
-    """Should its manager come after all, it gets another place."""
+    """Find a learner to remove. If its manager starts later, it gets a new member."""
     for member in members:
         if not member.learner:
             continue
         if member.name and member.name not in managers:
-            return Remove(member, "its node is not a manager (any more)")
+            return Remove(member, "its node is not a manager")
         if member.id in late and not member.reachable:
-            return Remove(member, "it was to join, and has not come up")
+            return Remove(member, "it did not start after being added")
     return None
 
 
 def _voter_to_remove(members: Sequence[MemberState], managers: set[str]) -> Remove | None:
-    """The dead before the living: each of those that goes makes the quorum safer."""
+    """Find a voter to remove, unreachable ones first, because removing those makes the quorum safer."""
     going = [m for m in members if not m.learner and m.name and m.name not in managers]
     for member in sorted(going, key=lambda m: m.reachable):
         if keeps_quorum(members, member):
@@ -132,7 +129,7 @@ def _voter_to_remove(members: Sequence[MemberState], managers: set[str]) -> Remo
 
 
 def keeps_quorum(members: Iterable[MemberState], leaving: MemberState) -> bool:
-    """Whether more than half of the voters that stay can be reached."""
+    """Return whether more than half of the remaining voters are reachable."""
     staying = [m for m in members if not m.learner and m.id != leaving.id]
     return 2 * sum(m.reachable for m in staying) > len(staying)
 
@@ -143,7 +140,8 @@ def _to_promote(members: Sequence[MemberState], managers: set[str]) -> Promote |
 
 
 def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> Step | None:
-    """Room for who asks, one learner at a time: first away with a member of its own that has no data any more."""
+    """Return the next step for a joiner, one learner at a time. Its old member is removed first if it has lost the
+    data."""
     for joiner in joiners:
         if place(joiner, members) is not None:
             continue
@@ -161,8 +159,8 @@ def _for_joiner(members: Sequence[MemberState], joiners: Sequence[Joiner]) -> St
 
 
 def introduced(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
-    """The joiner's node, where its record does not have the addresses yet under which agents and other managers find
-    it. Its agent tells them too, but perhaps not before the others are lost."""
+    """Return the joiner's node with its addresses, if the record lacks them. Its agent reports them too, but the other
+    managers could be lost before it does."""
     if not joiner.api:
         return []
     own = [(node, node.manager_status or ManagerStatus()) for node in nodes if node.id == joiner.node_id]
@@ -174,8 +172,8 @@ def introduced(nodes: Iterable[Node], joiner: Joiner) -> list[Node]:
 
 
 def with_health(nodes: Sequence[Node], members: Sequence[MemberState]) -> list[Node]:
-    """The nodes whose record says something else of their Raft member than is true now. A demoted node's says
-    nothing any more once its member is out, which tells its agent that the manager may end."""
+    """Return the nodes whose manager status is out of date, updated. A demoted node's status is cleared once its member
+    is removed, which tells its agent to stop the manager."""
     by_name = {member.name: member for member in members if member.name}
     changed: list[Node] = []
     for node in nodes:

@@ -1,4 +1,4 @@
-"""Versions of etcd: which can do the work, which get on with each other, and which can read whose data. Pure."""
+"""Checks etcd versions: which are supported, which can form a group, and which can read each other's data. Pure."""
 
 from __future__ import annotations
 
@@ -11,13 +11,14 @@ from pyswarm.host.known_faults import faults
 Version = tuple[int, int, int]
 
 FIRST_WITHOUT_PEM: Version = (3, 6, 0)
-"""From here on etcd reads revocation lists in DER alone."""
+"""From this version on, etcd reads revocation lists only as DER."""
 _LEARNERS_KEPT: Version = (3, 5, 26)
-"""The first that writes down for 3.6 that a learner has become a voter, as all managers but the first have."""
+"""The first version that records a learner's promotion in a way that 3.6 reads. Every manager except the first was a
+learner."""
 
 
 def parse_version(text: str) -> Version:
-    """From the output of `etcd --version`. Raises Fatal when it is not that."""
+    """Parse the output of `etcd --version`. Raises Fatal if it is not recognized."""
     found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", text)
     if found is None:
         raise Fatal(f"`etcd --version` answered {text.strip()[:80]!r}: is that etcd?")
@@ -25,7 +26,7 @@ def parse_version(text: str) -> Version:
 
 
 def _read(text: str) -> Version | None:
-    """From plain `3.5.16`; None where nothing is known."""
+    """Parse a version such as `3.5.16`, or return None."""
     found = re.fullmatch(r"(\d+)\.(\d+)\.(\d+)\S*", text.strip())
     return (int(found[1]), int(found[2]), int(found[3])) if found is not None else None
 
@@ -35,7 +36,7 @@ def shown(version: Version) -> str:
 
 
 def check_version(version: Version) -> None:
-    """Raises Fatal for versions that cannot do the work or can lose data."""
+    """Raise Fatal for a version that is unsupported or can lose data."""
     way_out = "install etcd 3.4.21 and later, or 3.5.6 and later (`apt-get install etcd-server`)"
     for _, why in faults("etcd", version):
         raise Fatal(f"etcd {shown(version)} is not safe here: {why}: {way_out}")
@@ -44,30 +45,30 @@ def check_version(version: Version) -> None:
 
 
 def check_data(former: str, version: Version) -> None:
-    """Raises Fatal when this etcd cannot go on with the data of the `former` one; "" where nobody has written down
-    which that was (it was before 3.6)."""
+    """Raise Fatal if this etcd cannot use data written by the `former` version. "" means that it was not recorded, so
+    it was before 3.6."""
     unknown: Version = (3, 5, 0) if version >= FIRST_WITHOUT_PEM else version
     last = _read(former) or unknown
     if last[:2] > version[:2]:
         raise Fatal(
-            f"the data here are of etcd {shown(last)}, and etcd {shown(version)} cannot read them: install "
+            f"the data here is from etcd {shown(last)}, which etcd {shown(version)} cannot read: install "
             f"{last[0]}.{last[1]} again"
         )
     if version >= FIRST_WITHOUT_PEM > last and last < _LEARNERS_KEPT:
         raise Fatal(
-            f"etcd {shown(version)} cannot go on with the data of an etcd before {shown(_LEARNERS_KEPT)}: install "
-            f"{shown(_LEARNERS_KEPT)} or a later 3.5 first, start the manager with it, and then this one"
+            f"etcd {shown(version)} cannot use data from an etcd before {shown(_LEARNERS_KEPT)}: install "
+            f"{shown(_LEARNERS_KEPT)} or a later 3.5 first, start the manager with it, and then upgrade"
         )
     if version[1] > last[1] + 1:
         raise Fatal(
-            f"the data here are of etcd {shown(last)}, and etcd takes one step at a time: install "
-            f"{last[0]}.{last[1] + 1} before {shown(version)}"
+            f"the data here is from etcd {shown(last)}, and etcd must be upgraded one minor version at a "
+            f"time: install {last[0]}.{last[1] + 1} before {shown(version)}"
         )
 
 
 def check_group(name: str, version: str, managers: Mapping[str, str]) -> None:
-    """Raises Conflict when a machine with this etcd cannot join the managers with theirs, by name; what is "" is not
-    known."""
+    """Raise Conflict if a machine with this etcd version cannot join the `managers` (name -> version). Unknown versions
+    ("") are ignored."""
     own = _read(version)
     theirs = {each: found for each, text in managers.items() if (found := _read(text)) is not None}
     if own is None or not theirs:

@@ -1,4 +1,4 @@
-"""How a manager becomes one of those that vote: its member of etcd, and the others that let it in."""
+"""Configures a manager's etcd member, and joins it to the other managers as a voter."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ log = logging.getLogger(__name__)
 ANY_ADDRESS = "0.0.0.0"
 ASK_TIMEOUT = 10.0
 JOIN_RETRY = 1.0
-"""Seconds between the attempts of a manager that the others refuse."""
+"""Seconds between attempts when the other managers refuse the join."""
 
 
 def etcd_config(config: NodeConfig) -> EtcdConfig:
-    """The Raft member of a manager."""
+    """Return the configuration of a manager's etcd member."""
     return EtcdConfig(
         name=config.node_id,
         directory=config.state / "etcd",
@@ -41,8 +41,8 @@ def etcd_config(config: NodeConfig) -> EtcdConfig:
 
 
 def _etcd_listens(config: NodeConfig) -> str:
-    """Where etcd listens besides the loopback address: not wider than others need it, which is the address that they
-    know, unless that is translated on the way."""
+    """Return the address that etcd listens on besides loopback. It is only the advertised address, unless that is not
+    local (NAT)."""
     if config.listen_addr != ANY_ADDRESS:
         return config.listen_addr
     with socket.socket() as probe:
@@ -54,20 +54,20 @@ def _etcd_listens(config: NodeConfig) -> str:
 
 
 def others(config: NodeConfig) -> list[str]:
-    """The API addresses of the other managers, as last heard."""
+    """Return the last known API addresses of the other managers."""
     return [address for address in config.managers if address != config.api_address]
 
 
 def has_others(config: NodeConfig) -> bool:
-    """Whether there are other managers, as far as the agent has heard by now."""
+    """Return whether the agent currently knows of other managers."""
     try:
         return bool(others(nodeconfig.load(config.state)))
-    except PyswarmError:  # the file is damaged: there may be
+    except PyswarmError:  # the file is damaged, so assume that there are
         return True
 
 
 def ask(config: NodeConfig) -> joining.Ask:
-    """Calls any other manager that answers, of those that the agent has heard of last."""
+    """Return a function that calls the first responding manager of those that the agent last knew."""
 
     async def call(method: str, request: object) -> Any:
         reason = Unavailable("no other manager is known")
@@ -85,9 +85,9 @@ def ask(config: NodeConfig) -> joining.Ask:
 
 
 async def joined(config: NodeConfig) -> tuple[EtcdProcess, Sealer] | None:
-    """The etcd of a manager that has just become one of the voters, and the store's key; None where it was one
-    before, or starts a cluster. Waits for as long as the others refuse: it is for the agent to end a manager that
-    is to be none."""
+    """Join the Raft group, and return the running etcd and the store's key. Returns None if this manager is already a
+    member or starts a new cluster. Retries for as long as the others refuse; the agent stops a manager that was
+    demoted."""
     member = etcd_config(config)
     if joining.begun(member) or bootstrap.is_first(config.state):
         return None

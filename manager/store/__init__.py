@@ -1,16 +1,15 @@
-"""The managers' store: objects under a prefix of etcd (Raft).
+"""The managers' store: objects under a prefix in etcd (Raft).
 
-The contract, held by `tests/integration/test_store_contract.py` over it and over the one that tests keep in memory:
+`tests/integration/test_store_contract.py` checks this contract for it and for the tests' in-memory store:
 
-- `commit` is one transaction: all changes or none. Each change compares the version it was made from
-  (`meta.version`; 0 means "does not exist yet"), each new name of a named kind must be free, and with a
-  `Fence` the leader's election key must still be the one the fence was made from.
-- The revision of a commit becomes `meta.version` of every object it wrote; revisions only grow.
-- Reads are linearizable: they see every commit that was acknowledged before they were asked.
-- `watch(after)` yields every change after that revision exactly once, in order, whole commits at a time (of one
-  kind: what they did to it), over failures of the server; when the revisions were compacted away it raises
-  `Compacted`: list again.
-"""
+- `commit` is one atomic transaction. Each change compares the version that it was based on (`meta.version`;
+  0 means "does not exist yet"), and each new unique name must be free. With a `Fence`, the leader's election
+  key must be unchanged.
+- A commit's revision becomes the `meta.version` of every object that it wrote. Revisions only increase.
+- Reads are linearizable: they see every commit that was acknowledged before they started.
+- `watch(after)` yields every change after that revision exactly once, in order, one commit at a time (filtered
+  by kind if given), even across server failures. If those revisions were compacted, it raises `Compacted`, and
+  the caller must list again."""
 
 from __future__ import annotations
 
@@ -22,19 +21,19 @@ from typing import Protocol
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Kind, Object
 
-NOT_LEADING = "this manager does not lead any more: ask again"
+NOT_LEADING = "this manager is no longer the leader: try again"
 
 
 @dataclass(frozen=True, slots=True)
 class Put:
-    """Write `obj`; its `meta.version` is the version that must be in the store now (0: none)."""
+    """Write `obj`. Its `meta.version` must equal the stored version (0 if it is new)."""
 
     obj: Object
 
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Remove an object; `obj.meta.version` must be the version in the store now."""
+    """Delete an object. Its `meta.version` must equal the stored version."""
 
     obj: Object
 
@@ -44,7 +43,7 @@ Change = Put | Delete
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One change as a watch sees it: `obj` is the new value, or for a deletion the key alone."""
+    """One change from a watch. `obj` is the new value, or None for a deletion."""
 
     kind: Kind
     id: str
@@ -68,7 +67,7 @@ class Fence:
 
 
 class StaleWrite(Conflict):
-    """A compared version or name did not match. `kind` and `id` say which object, where that is known."""
+    """A version or name comparison failed. `kind` and `id` identify the object, if it is known."""
 
     def __init__(self, message: str, kind: str = "", id: str = "") -> None:
         super().__init__(message)
@@ -77,36 +76,36 @@ class StaleWrite(Conflict):
 
 
 class Deposed(Unavailable):
-    """The fence did not hold: another manager leads, or the lease ran out."""
+    """The fence failed: another manager is the leader, or the lease expired."""
 
 
 class Compacted(PyswarmError):
-    """The watch's start lies before the oldest revision kept: list again and watch from there."""
+    """The watch starts before the oldest retained revision. List again and watch from there."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listing:
     objects: tuple[Object, ...]
     revision: int
-    """All objects as of this revision; watch after it."""
+    """The revision of the listing. Watch for changes after it."""
 
 
 UntilGone = Callable[[str], Awaitable[None]]
-"""Returns when a candidate is gone, as far as one can see. It may err: who still leads then is deposed."""
+"""Returns once a candidate appears to be gone. If that is wrong, a live leader is deposed, which is safe."""
 
 
 class Records(Protocol):
     """The part of a store that reads and writes single objects."""
 
     async def list(self, kind: Kind | None = None) -> Listing:
-        """Every object (of the kind), read at one revision."""
+        """Return every object, or those of one kind, at a single revision."""
         ...
 
     async def get(self, kind: Kind, id: str) -> Object | None: ...
 
     async def commit(self, changes: Sequence[Change], fence: Fence | None = None) -> int:
-        """Apply all changes or none; returns the revision. Raises StaleWrite, Deposed, Unavailable
-        (nothing is known of the outcome after a time-out: read again)."""
+        """Apply all changes atomically and return the revision. Raises StaleWrite, Deposed or Unavailable. After a
+        timeout the outcome is unknown, so read again."""
         ...
 
 
@@ -114,23 +113,23 @@ class Store(Records, Protocol):
     def watch(
         self, after: int, kind: Kind | None = None
     ) -> AbstractAsyncContextManager[AsyncIterator[Batch]]:
-        """Every change (of the kind) after that revision."""
+        """Watch every change, or those of one kind, after that revision."""
         ...
 
     def campaign(
         self, candidate: str, ttl: float = 1.0, until_gone: UntilGone | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
-        """Wait until `candidate` leads. Leaving the context resigns at once. A name is one process: what an
-        earlier one of that name (killed, say) still holds is ended, not waited for; nor is what a candidate ahead
-        holds of whom `until_gone` says that it is gone."""
+        """Wait until `candidate` is the leader. Leaving the context resigns immediately. A name identifies one process,
+        so the lease of an earlier process with that name is revoked instead of waited for. So is that of a candidate
+        ahead that `until_gone` reports as gone."""
         ...
 
     async def leader(self) -> str | None:
-        """The candidate that leads now."""
+        """Return the current leader."""
         ...
 
     def leaders(self) -> AsyncIterator[str | None]:
-        """The leader now and at each change."""
+        """Yield the current leader, and then each new one."""
         ...
 
 
@@ -141,20 +140,19 @@ class Leadership(Protocol):
     def fence(self) -> Fence: ...
 
     async def lost(self) -> None:
-        """Returns when the lease could not be kept alive in time, or the key is gone."""
+        """Return once the lease could not be renewed in time, or the election key is gone."""
         ...
 
     async def confirm(self) -> None:
-        """Returns when it is certain that this candidate led still after this was called: what it knew then of
-        the store, whose only writer it is, was the newest. Raises Deposed, or Unavailable where nobody answers."""
+        """Confirm that this candidate was still the leader after the call started. As the only writer, it then had the
+        latest state. Raises Deposed, or Unavailable if the store does not respond."""
         ...
 
     def one_member(self) -> bool:
-        """Whether the store had a single member when that was last seen."""
+        """Return whether the store had a single member when last checked."""
         ...
 
     async def outlast(self, silence: float) -> None:
-        """Hold the lead for that many seconds (more in a large store) without a sign of life from now on: the longer,
-        the more rarely it gives one, and the later others take over. Waits while the store cannot be reached. Raises
-        Deposed."""
+        """Change the lease to last `silence` seconds (more in a large store) without renewal. A longer lease is renewed
+        less often, but delays failover. Waits while the store is unreachable. Raises Deposed."""
         ...

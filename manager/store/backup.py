@@ -1,16 +1,15 @@
 """Backup and restore of the cluster's state: every object at one revision, in one file.
 
-The file holds objects, not etcd's database: it can be restored into any version of etcd, and read by any
-later version of pyswarm. With it go the keys that secrets are sealed under, so it is as secret as they are; or the
-whole is encrypted under a passphrase.
+The file holds objects, not etcd's database, so it can be restored into any version of etcd and read by any later
+version of pyswarm. It includes the keys that encrypt secrets, so it must be protected like them, or encrypted with a
+passphrase. The two formats are:
 
     "PYSWARM BACKUP 1\\n", then deflated: a JSON header line, the objects (kind, id and protobuf bytes, each
-    behind its length in four bytes), and the SHA-256 of all that
-    "PYSWARM SEALED BACKUP 1\\n", a salt of 16 bytes and a nonce of 12, then the above under AES-256-GCM, with a key
-    that scrypt (N = 2^16, r = 8, p = 1) makes from the passphrase and the salt
+    with a four-byte length prefix), and the SHA-256 of all that
+    "PYSWARM SEALED BACKUP 1\\n", a 16-byte salt and a 12-byte nonce, then the above in AES-256-GCM, with a key
+    that scrypt (N = 2^16, r = 8, p = 1) derives from the passphrase and the salt
 
-Images may follow: see `manager.store.backup_images`.
-"""
+Images may follow: see `manager.store.backup_images`."""
 
 from __future__ import annotations
 
@@ -39,10 +38,10 @@ from pyswarm.transport.wire import decode, encode
 MAGIC = b"PYSWARM BACKUP 1\n"
 SEALED = b"PYSWARM SEALED BACKUP 1\n"
 FOOTER = b"PYSWARM IMAGES 1\n"
-"""The last bytes of a backup with images, behind the length of what comes before them."""
+"""The last bytes of a backup with images, preceded by the length of the state."""
 _SALT, _NONCE = 16, 12
 COST = 2**16
-"""scrypt's N: an attempt at the passphrase costs 64 MiB and a tenth of a second."""
+"""scrypt's N. Each passphrase guess costs 64 MiB and a tenth of a second."""
 _DIGEST = hashlib.sha256().digest_size
 
 
@@ -50,25 +49,25 @@ _DIGEST = hashlib.sha256().digest_size
 class Backup:
     created_at: float
     revision: int
-    """Of the store that it was taken from."""
+    """The store's revision when the backup was taken."""
     objects: tuple[Object, ...]
     seal_keys: tuple[bytes, ...] = ()
 
 
 async def take(store: Store, now: float, seal_keys: Sequence[bytes] = ()) -> Backup:
-    """Everything as of one revision; the cluster works on meanwhile."""
+    """Read all objects at one revision, while the cluster keeps running."""
     listing = await store.list()
     return Backup(now, listing.revision, listing.objects, tuple(seal_keys))
 
 
 def save(backup: Backup, path: Path, passphrase: str = "") -> None:
-    """Write the file (0600), whole or not at all; encrypted with a passphrase."""
+    """Write the file atomically with mode 0600, encrypted if a passphrase is given."""
     data = pack(backup)
     write_private(path, encrypted(data, passphrase) if passphrase else data)
 
 
 def load(path: Path, passphrase: str = "") -> Backup:
-    """Raises Invalid when it is no backup, or damaged, or the passphrase is not its own."""
+    """Read a backup. Raises Invalid if the file is not a backup, is damaged, or has a different passphrase."""
     data = _read(path)
     try:
         return unpack(decrypted(data, passphrase) if data.startswith(SEALED) else data)
@@ -77,12 +76,12 @@ def load(path: Path, passphrase: str = "") -> Backup:
 
 
 def is_encrypted(path: Path) -> bool:
-    """Whether a backup needs a passphrase. Raises Invalid when it cannot be read."""
+    """Return whether a backup needs a passphrase. Raises Invalid if it cannot be read."""
     return _read(path).startswith(SEALED)
 
 
 def _read(path: Path) -> bytes:
-    """The state, without the images that may follow."""
+    """Read the state, without the images that may follow it."""
     try:
         length = state_length(path)
         with path.open("rb") as file:
@@ -92,7 +91,7 @@ def _read(path: Path) -> bytes:
 
 
 def state_length(path: Path) -> int | None:
-    """The bytes of the state in a backup with images; None for one without."""
+    """Return the length of the state in a backup with images, or None for one without."""
     size = struct.calcsize(">Q") + len(FOOTER)
     with path.open("rb") as file:
         end = file.seek(0, os.SEEK_END)
@@ -107,9 +106,9 @@ def encrypted(data: bytes, passphrase: str) -> bytes:
 
 
 def decrypted(data: bytes, passphrase: str) -> bytes:
-    """Raises Invalid without the right passphrase."""
+    """Decrypt a backup. Raises Invalid without the right passphrase."""
     if not passphrase:
-        raise Invalid("the backup is encrypted: name the file with its passphrase with --passphrase-file")
+        raise Invalid("the backup is encrypted: give its passphrase with --passphrase-file")
     body = data[len(SEALED) :]
     salt, nonce, sealed = body[:_SALT], body[_SALT : _SALT + _NONCE], body[_SALT + _NONCE :]
     try:
@@ -137,7 +136,7 @@ def pack(backup: Backup) -> bytes:
 
 
 def unpack(data: bytes) -> Backup:
-    """Raises Invalid with what is wrong."""
+    """Decode a backup. Raises Invalid with the reason."""
     if not data.startswith(MAGIC):
         raise Invalid("not a backup of pyswarm, or one of a newer version")
     try:
@@ -146,7 +145,7 @@ def unpack(data: bytes) -> Backup:
         raise Invalid("the backup is damaged or cut short") from None
     body, digest = whole[:-_DIGEST], whole[-_DIGEST:]
     if hashlib.sha256(body).digest() != digest:
-        raise Invalid("the backup is damaged: its checksum does not fit")
+        raise Invalid("the backup is damaged: its checksum does not match")
     line, _, rest = body.partition(b"\n")
     header = json.loads(line)
     parts = list(_parts(rest))

@@ -1,12 +1,13 @@
-"""Images and volumes in a backup: archives behind the cluster's state, in pieces, encrypted where the state is.
-Images are docker's archives, volumes such of tar.
+"""Images and volumes in a backup: chunked archives that follow the cluster's state, encrypted if the state is.
 
-the state, as `manager.store.backup` writes it;
-a salt of 16 bytes and a nonce of 8;
-pieces, each behind its length in four bytes: a letter (v: the volume of this name begins; d: data; e: the archive ends;
-z: all end) and the data; with a passphrase under AES-256-GCM, the nonce followed by the piece's number;
-the length of the state in eight bytes, "PYSWARM IMAGES 1\\n"
-"""
+Images are in Docker's archive format, and volumes are tar archives. The file consists of:
+
+- the state, as `manager.store.backup` writes it;
+- a 16-byte salt and an 8-byte nonce;
+- chunks, each with a four-byte length prefix, a type letter (v: start of the named volume; d: data; e: end of the
+  archive; z: end of all archives) and the data. With a passphrase each is encrypted with AES-256-GCM, using the
+  nonce followed by the chunk's number;
+- the length of the state in eight bytes, and "PYSWARM IMAGES 1\\n"."""
 
 from __future__ import annotations
 
@@ -32,11 +33,11 @@ _VOLUME, _DATA, _END, _LAST = b"v", b"d", b"e", b"z"
 class Archive:
     pieces: Iterator[bytes]
     volume: str = ""
-    """The name of the volume that it is; "" for images."""
+    """The volume's name, or "" for images."""
 
 
 class _Seal:
-    """Numbers the pieces, so that none can be left out or exchanged."""
+    """Encrypts chunks with sequence numbers, so that none can be dropped or reordered."""
 
     def __init__(self, passphrase: str, salt: bytes, nonce: bytes) -> None:
         self._cipher = AESGCM(passphrase_key(passphrase, salt)) if passphrase else None
@@ -55,22 +56,22 @@ class _Seal:
 
 
 class Writer:
-    """Puts archives behind a backup's state."""
+    """Appends archives after a backup's state."""
 
     def __init__(self, file: IO[bytes], seal: _Seal) -> None:
         self._file = file
         self._seal = seal
 
     def begin_volume(self, name: str) -> None:
-        """The next archive is this volume."""
+        """Start the archive of this volume."""
         self._put(_VOLUME + name.encode())
 
     def write(self, data: bytes) -> None:
-        """The next bytes of the archive."""
+        """Append bytes to the current archive."""
         self._put(_DATA + data)
 
     def end(self) -> None:
-        """The archive is whole."""
+        """End the current archive."""
         self._put(_END)
 
     def finish(self) -> None:
@@ -83,7 +84,7 @@ class Writer:
 
 @contextmanager
 def adding(path: Path, passphrase: str) -> Generator[Writer]:
-    """Add images to a backup that has none. What was written is no backup any more when the block fails."""
+    """Add archives to a backup that has none. If the block fails, the file is no longer a valid backup."""
     length = path.stat().st_size
     salt, nonce = secrets.token_bytes(_SALT), secrets.token_bytes(_NONCE)
     with path.open("ab") as file:
@@ -95,8 +96,8 @@ def adding(path: Path, passphrase: str) -> Generator[Writer]:
 
 
 def archives(path: Path, passphrase: str) -> Iterator[Archive]:
-    """The archives in a backup, each in pieces: to be read one after the other. Raises Invalid when it is damaged, or
-    the passphrase is not its own."""
+    """Yield the archives in a backup. Each must be read completely before the next. Raises Invalid if the file is
+    damaged or has a different passphrase."""
     length = state_length(path)
     if length is None:
         return
@@ -123,5 +124,5 @@ def _read(file: IO[bytes], seal: _Seal) -> bytes:
     except (InvalidTag, ValueError):
         piece = b""
     if len(sealed) != size or piece[:1] not in (_VOLUME, _DATA, _END, _LAST):
-        raise Invalid("the backup's images are damaged, or this is not its passphrase")
+        raise Invalid("the backup's images are damaged, or the passphrase is wrong")
     return piece

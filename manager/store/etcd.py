@@ -1,4 +1,4 @@
-"""The store over etcd: reads by pages, compare-and-set transactions, whole-commit watches."""
+"""The store on etcd: paginated reads, compare-and-set transactions, and watches that yield whole commits."""
 
 from __future__ import annotations
 
@@ -49,39 +49,39 @@ _FIRST_PAGE = 128
 _PAGE = 2000
 _PAGE_BYTES = 16 * 1024 * 1024
 _ATTEMPTS = 4
-"""How often a commit is sent when it was refused for a reason that it can mend: a rename, a barrier."""
+"""The most attempts for a commit that is rejected for a recoverable reason: a rename or a barrier."""
 
 
 class Seal(Protocol):
-    """What keeps values unreadable for who has etcd's files alone."""
+    """Encrypts values, so that etcd's files alone do not reveal them."""
 
     def seal(self, data: bytes) -> bytes: ...
     def open(self, sealed: bytes) -> bytes: ...
 
 
 SEALED = b"\x01"
-"""The first byte of a sealed value; no message of protobuf's begins so."""
+"""The first byte of an encrypted value. No protobuf message starts with it."""
 
 
 class EtcdStore:
-    """`manager.store.Store` in etcd. One client may serve several stores; whoever made it closes it. With a seal,
-    objects are written sealed, and read sealed or not; names, ids and sizes stay readable."""
+    """Implements `manager.store.Store` on etcd. Stores can share a client, which its creator closes. With a `seal`,
+    objects are written encrypted and read in either form; names, ids and sizes stay readable."""
 
     def __init__(self, client: EtcdClient, prefix: str = PREFIX, seal: Seal | None = None) -> None:
         self._client = client
         self._seal = seal
         self._keys = Keys(prefix)
         self._writes: dict[str, int] = {}
-        """How often the election key of a fence of ours was written: commits compare it, too."""
+        """The write count of each of our fences' election keys, which commits also compare."""
         self._doubtful: set[str] = set()
-        """Election keys under which a commit was sent whose outcome is not known."""
+        """The election keys under which a commit with an unknown outcome was sent."""
         self._election = Election(client, self._keys, self._forget)
 
     @classmethod
     def connect(
         cls, endpoints: Sequence[str], tls: TLS | None = None, timeout: float = 5.0, seal: Seal | None = None
     ) -> EtcdStore:
-        """A store with a client of its own; end it with `close`."""
+        """Return a store with its own client. Call `close` when done."""
         return cls(EtcdClient(endpoints, tls, timeout), seal=seal)
 
     @property
@@ -100,7 +100,7 @@ class EtcdStore:
             try:
                 return await self._list(prefix)
             except Compacted:
-                continue  # the revision of the first page went away while the others were read
+                continue  # the first page's revision was compacted while the others were read
 
     async def _list(self, prefix: bytes) -> Listing:
         objects: list[Object] = []
@@ -131,7 +131,7 @@ class EtcdStore:
         value = kv.value
         if value.startswith(SEALED):
             if self._seal is None:
-                raise Fatal(f"the store's {kind} {id} is sealed, and there is no key to open it")
+                raise Fatal(f"the store's {kind} {id} is encrypted, and there is no key to decrypt it")
             value = self._seal.open(value)
         try:
             return decode(kind, value, kv.mod_revision)
@@ -158,7 +158,7 @@ class EtcdStore:
                 return answer.header.revision
             if self._renames(answer, changes, steps, fence):
                 renamed = await self._stored_names(changes)
-        raise StaleWrite("what was written is being changed all the time: read again")
+        raise StaleWrite("the objects keep being changed concurrently: read again")
 
     async def _send(self, request: pb.TxnRequest, fence: Fence | None) -> pb.TxnResponse:
         try:
@@ -169,13 +169,12 @@ class EtcdStore:
             raise
 
     async def _settle(self) -> None:
-        """After a fenced commit of unknown outcome: make sure that it either has happened already or never
-        will, so that what is read next stays true.
+        """After a fenced commit with an unknown outcome, ensure that it has either been applied or never will be, so
+        that the next read stays valid.
 
-        A transaction may travel for seconds (a slow disk, a follower that passes it on) after its sender
-        has given up. Every fenced commit compares how often its election key was written; writing the key
-        once more refuses all that was sent before and has not arrived.
-        """
+        A transaction can be delayed for seconds (a slow disk, a forwarding follower) after its sender has timed out.
+        Every fenced commit compares the write count of its election key, so writing that key once more rejects all
+        delayed transactions."""
         for key in sorted(self._doubtful):
             name = key.encode()
             exists = pb.Compare(key=name, target=pb.Compare.VERSION, result=pb.Compare.GREATER, version=0)
@@ -196,8 +195,8 @@ class EtcdStore:
     def _transaction(
         self, changes: Sequence[Change], steps: Sequence[NameStep], fence: Fence | None
     ) -> pb.TxnRequest:
-        """All compares, then the writes; when a compare fails, what is there instead, in the compares'
-        order."""
+        """Build the transaction: all compares, then the writes. If a compare fails, it returns the actual values in the
+        order of the compares."""
         request = pb.TxnRequest()
         if fence is not None:
             writes = self._writes.get(fence.key, 1)
@@ -228,27 +227,27 @@ class EtcdStore:
         steps: Sequence[NameStep],
         fence: Fence | None,
     ) -> bool:
-        """Why a transaction was refused. Raises what was wrong; or returns whether an object in it is being
-        renamed, so that its old name must be found out."""
+        """Examine a rejected transaction. Raises the cause, or returns whether an object is being renamed so that its
+        old name must be looked up."""
         found = iter([next(iter(r.response_range.kvs), pb.KeyValue()) for r in answer.responses])
         if fence is not None:
             key = next(found)
             if key.create_revision != fence.create_revision:
-                raise Deposed("this manager does not lead any more: the write was refused")
-            self._writes[fence.key] = key.version  # `_settle` was faster than this commit: send it again
+                raise Deposed("this manager is no longer the leader: the write was refused")
+            self._writes[fence.key] = key.version  # `_settle` overtook this commit: send it again
         for change in changes:
             kv = next(found)
             if kv.mod_revision != change.obj.meta.version:
                 raise stale(change, kv.mod_revision)
         wrong = [step for step in steps if next(found).value.decode() != step.before]
         if any(step.before for step in wrong):
-            return True  # and it may give back a name that seems taken now
+            return True  # the rename may also free a name that appears taken
         if wrong:
             raise name_taken(wrong[0].kind, wrong[0].name, wrong[0].after)
         return False
 
     async def _stored_names(self, changes: Sequence[Change]) -> Mapping[ObjectKey, str]:
-        """The names that the changed objects have in the store, each still at the version of its change."""
+        """Return the stored names of the changed objects, checking that each still has its change's version."""
         old = [c for c in changes if c.obj.meta.version and unique_name(c.obj)]
         objects = await asyncio.gather(*(self.get(*key_of(change)) for change in old))
         names: dict[ObjectKey, str] = {}
@@ -277,7 +276,7 @@ class EtcdStore:
         return Event(kind, id, None if gone else self._decode(event.kv))
 
     async def compact(self, revision: int) -> None:
-        """Forget what was before `revision` (etcd does this by itself after 100,000 revisions)."""
+        """Discard the history before `revision`. etcd does this automatically after 100,000 revisions."""
         await self._client.call(COMPACT, pb.CompactionRequest(revision=revision, physical=True))
 
     # --------------------------------------------------------------------------------------- leadership
@@ -314,7 +313,7 @@ def _compare_create(request: pb.TxnRequest, key: bytes, revision: int) -> None:
 
 
 def _write(request: pb.TxnRequest, key: bytes, value: bytes | None) -> None:
-    """Put, or with None delete."""
+    """Add a put, or a delete if `value` is None."""
     if value is None:
         request.success.add().request_delete_range.CopyFrom(pb.DeleteRangeRequest(key=key))
     else:

@@ -1,9 +1,8 @@
-"""The connection to etcd: endpoints, TLS, failover, time-outs, resumed watches; etcd's calls and no more.
+"""The etcd client: endpoints, TLS, failover, timeouts and resumable watches.
 
-One gRPC channel for each endpoint, the first preferred. An endpoint that failed (or has no leader, being cut
-off from the others) is avoided for a while. Reads are tried on the next endpoint; a write whose outcome is
-not known is reported as `Unavailable` and never sent twice.
-"""
+There is one gRPC channel per endpoint, and the first is preferred. An endpoint that failed, or has no leader because it
+is partitioned, is avoided for a while. Reads are retried on the next endpoint. A write with an unknown outcome raises
+`Unavailable` and is never sent twice."""
 
 from __future__ import annotations
 
@@ -36,11 +35,11 @@ from pyswarm.transport.rpc import FIXED_WINDOW, TLS
 AVOID = 2.0
 """Seconds for which a failed endpoint is used only if there is no other."""
 ATTEMPT = 1.5
-"""Seconds that one endpoint has for a request which may be repeated on another."""
+"""The timeout in seconds per endpoint for a request that can be retried on another."""
 _DOUBT = 0.4
-"""Seconds after which, and in which steps, the fate of a write is looked into."""
+"""The interval in seconds at which a slow write is checked for a leader change."""
 _METADATA = (("hasleader", "true"),)
-"""Asks a member to refuse at once, or to end the stream, while it knows of no leader."""
+"""Makes a member reject the call, or end the stream, immediately while it has no leader."""
 
 T = TypeVar("T")
 RequestT = TypeVar("RequestT", bound=Message)
@@ -78,7 +77,7 @@ STATUS = Call("/etcdserverpb.Maintenance/Status", pb.StatusRequest, pb.StatusRes
 DEFRAGMENT = Call("/etcdserverpb.Maintenance/Defragment", pb.DefragmentRequest, pb.DefragmentResponse)
 MOVE_LEADER = Call("/etcdserverpb.Maintenance/MoveLeader", pb.MoveLeaderRequest, pb.MoveLeaderResponse)
 
-# Refusals that a member gives before it proposes anything: certain not to have been carried out.
+# Errors that a member returns before proposing anything, so the request was certainly not applied.
 _REFUSED = ("etcdserver: no leader", "etcdserver: rpc not supported for learner")
 
 _OPTIONS = (
@@ -109,27 +108,27 @@ _CLASSES: dict[grpc.StatusCode, type[PyswarmError]] = {
 
 
 def translate(error: grpc.aio.AioRpcError, endpoint: str) -> PyswarmError:
-    """The family's error for a failed call, with etcd's own words and the way out where there is one."""
+    """Convert a failed call to a PyswarmError, with etcd's message and a fix if there is one."""
     details = error.details() or error.code().name
     if "database space exceeded" in details:
         return Unavailable(
-            f"the store at {endpoint} has reached its disk quota and takes no writes: the managers make room by "
-            "themselves, within half a minute: try again then"
+            f"the store at {endpoint} has reached its disk quota and takes no writes: the managers free "
+            "space automatically within half a minute, so try again then"
         )
     if "corrupt" in details:
         return Fatal(
             f"etcd at {endpoint} has found its data corrupt ({details}): remove this manager from the "
             "cluster and join it again, or restore a backup"
         )
-    refused = any(sign in details for sign in _REFUSED)  # which releases give different codes
+    refused = any(sign in details for sign in _REFUSED)  # their status codes differ between releases
     return (Unavailable if refused else _CLASSES.get(error.code(), Unavailable))(
         f"etcd at {endpoint}: {details}"
     )
 
 
 async def _replaced(answer: Awaitable[T]) -> T:
-    """A call's answer. gRPC pretends that we were cancelled when the call's channel is closed under it (see
-    `EtcdClient.configure`): that is Unavailable for us, and another endpoint's turn."""
+    """Await a call's response. If its channel is closed meanwhile (see `EtcdClient.configure`), gRPC raises
+    CancelledError, which this converts to Unavailable so that another endpoint is tried."""
     try:
         return await answer
     except asyncio.CancelledError:
@@ -140,14 +139,14 @@ async def _replaced(answer: Awaitable[T]) -> T:
 
 
 class _Answer(Protocol):
-    """All of etcd's answers have a header."""
+    """Every etcd response has a header."""
 
     header: pb.ResponseHeader
 
 
 def _options(address: str) -> Sequence[tuple[str, Any]]:
-    """Of a connection. Silence for so long has gRPC ask whether anybody is there: seldom on this machine, where the
-    end of a process tells by itself, and where each question wakes two idle ones."""
+    """Return a channel's options. Keepalive pings are rarer on loopback, where a process exit closes the connection
+    anyway and each ping wakes two idle processes."""
     silence = 12_000 if address.startswith("127.") else 5_000
     return (*_OPTIONS, ("grpc.keepalive_time_ms", silence))
 
@@ -160,7 +159,7 @@ class _Endpoint:
         self.avoid_until = 0.0
         self.closed = False
         self.term = 0
-        """Raft's term as of the last answer; 0 before the first."""
+        """The Raft term of the last response, or 0 before the first."""
         if tls is None:
             self.channel = grpc.aio.insecure_channel(address, options=_options(address))
             return
@@ -172,7 +171,7 @@ class _Endpoint:
         await self.channel.close(grace)
 
     def check_open(self) -> None:
-        """Before each use of the channel. Raises Unavailable."""
+        """Raise Unavailable if the channel is closed. Call this before each use."""
         if self.closed:
             raise Unavailable("the connection to etcd was replaced")
 
@@ -195,12 +194,11 @@ class _Endpoint:
         return answer
 
     async def write(self, call: Call[RequestT, ResponseT], request: RequestT, timeout: float) -> ResponseT:
-        """Like `unary`, but gives up early on a write that nobody will answer any more.
+        """Like `unary`, but gives up early on a write that will never get a response.
 
-        A follower does not tell when the leader that it has passed a write to dies: it lets the client
-        wait. So a write that takes long is given up once the term has changed since (or the member does
-        not even answer a question); one that is slow because of a slow disk is not.
-        """
+        If the leader dies after a follower has forwarded a write to it, the follower lets the client wait. A slow write
+        is therefore abandoned once the term has changed or the member stops responding, but not if only the disk is
+        slow."""
         term = self.term
         async with run_concurrently(self.unary(call, request, timeout)) as (sending,):
             strikes = 0
@@ -210,12 +208,12 @@ class _Endpoint:
                     strikes += 1
             if not sending.done():
                 raise Unavailable(
-                    f"etcd at {self.address} lost its leader during a write: whether it wrote is not known"
+                    f"etcd at {self.address} lost its leader during a write: the outcome is unknown"
                 )
             return sending.result()
 
     async def _lost(self, term: int) -> bool:
-        """Whether a write sent in that term may have gone astray."""
+        """Return whether a write that was sent in this term may have been lost."""
         try:
             status = await self.unary(STATUS, pb.StatusRequest(), _DOUBT)
         except (grpc.aio.AioRpcError, Unavailable):
@@ -224,11 +222,11 @@ class _Endpoint:
 
 
 class EtcdClient:
-    """Calls on the first endpoint that answers. Use and close it in one event loop."""
+    """Sends each call to the first endpoint that responds. Use and close it in one event loop."""
 
     def __init__(self, endpoints: Sequence[str], tls: TLS | None = None, timeout: float = 5.0) -> None:
-        """`endpoints` are host:port, our own member first; `timeout` bounds each call, failover included. Whatever name
-        `tls` has, members have to show etcd's."""
+        """`endpoints` are host:port, with our own member first. `timeout` limits each call, including failover. Members
+        must present etcd's name, whatever name `tls` has."""
         if not endpoints:
             raise Invalid("no etcd endpoint was given")
         self._tls = tls
@@ -252,8 +250,8 @@ class EtcdClient:
         return self._closed
 
     async def configure(self, endpoints: Sequence[str] | None = None, tls: TLS | None = None) -> None:
-        """Use other endpoints or another certificate from now on (None: as before). Watches under way fail
-        over; calls have a second to end."""
+        """Switch to other endpoints or another certificate (None keeps the current ones). Open watches fail over, and
+        calls get a second to finish."""
         same_tls = tls is None or tls == self._tls
         self._tls = tls if tls is not None else self._tls
         self._addresses = tuple(endpoints) if endpoints is not None else self._addresses
@@ -279,7 +277,8 @@ class EtcdClient:
         return self._endpoints
 
     async def _pick(self, timeout: float) -> _Endpoint:
-        """The first connected endpoint, those that failed lately last. Raises Unavailable if none is."""
+        """Return the first connected endpoint, trying recently failed ones last. Raises Unavailable if none is
+        connected."""
         now = asyncio.get_running_loop().time()
         endpoints = self._all()
         ready = [e for e in endpoints if e.ready()]
@@ -287,7 +286,7 @@ class EtcdClient:
             if endpoint.avoid_until <= now:
                 return endpoint
         fresh = [e for e in endpoints if e.avoid_until <= now and e not in ready]
-        # A healthy but unconnected endpoint gets a moment before we fall back to one that failed lately.
+        # Give a healthy but unconnected endpoint a moment before falling back to one that failed recently.
         found = await _first_connected(fresh, min(timeout, 0.3) if ready else timeout) if fresh else None
         if found is None and ready:
             found = min(ready, key=lambda e: e.avoid_until)
@@ -306,9 +305,9 @@ class EtcdClient:
         timeout: float | None = None,
         attempt: float = ATTEMPT,
     ) -> ResponseT:
-        """The answer. A `repeatable` request goes to the next endpoint when one fails, or has not answered
-        in `attempt` seconds; any other is sent once, and again only where it was refused unread. Raises the
-        translated error."""
+        """Send a request and return the response, or raise the translated error. A `repeatable` request goes to the
+        next endpoint after a failure or `attempt` seconds. Any other is resent only if it was rejected before being
+        processed."""
 
         def send(endpoint: _Endpoint, left: float) -> Awaitable[ResponseT]:
             if repeatable:
@@ -321,9 +320,9 @@ class EtcdClient:
         return len(self._addresses) == 1
 
     async def read(self, request: pb.RangeRequest) -> pb.RangeResponse:
-        """What the store holds now, whatever has happened to its members. After a pause or a change of their leader,
-        etcd before 3.4.42 and 3.5.28 may answer a linearizable read with something old (etcd issue 20418). So where
-        there are several, an entry goes through Raft's log, and the member that has applied it is read."""
+        """Read the store's latest state, even after member failures. After a pause or a leader change, etcd before
+        3.4.42 and 3.5.28 may return stale data for a linearizable read (etcd issue 20418). With several members, an
+        entry is therefore sent through the Raft log first, and the member that applied it is read."""
         if self.one_member():
             return await self.call(RANGE, request, repeatable=True)
         applied = pb.RangeRequest()
@@ -331,7 +330,7 @@ class EtcdClient:
         applied.serializable = True
 
         async def ask(endpoint: _Endpoint, left: float) -> pb.RangeResponse:
-            # Of all that changes nothing in the store, this question alone goes through the log.
+            # This is the only read-only request that goes through the Raft log.
             await endpoint.unary(ALARM, pb.AlarmRequest(), min(left, ATTEMPT))
             return await endpoint.unary(RANGE, applied, min(left, ATTEMPT))
 
@@ -369,7 +368,7 @@ class EtcdClient:
     async def call_member(
         self, address: str, call: Call[RequestT, ResponseT], request: RequestT, timeout: float = 2.0
     ) -> ResponseT:
-        """Ask one member, which need not be among the endpoints, and no other (status, defragment)."""
+        """Call one specific member, which need not be an endpoint (for status or defragmentation)."""
         known = next((e for e in self._all() if e.address == address), None)
         endpoint = known or _Endpoint(address, self._tls)
         try:
@@ -381,23 +380,23 @@ class EtcdClient:
                 await endpoint.close()
 
     async def status(self, address: str, timeout: float = 2.0) -> pb.StatusResponse | None:
-        """What one member says of itself; None when it does not answer."""
+        """Return one member's status, or None if it does not respond."""
         with suppress(Unavailable):
             return await self.call_member(address, STATUS, pb.StatusRequest(), timeout)
         return None
 
     async def follows(self, address: str) -> bool:
-        """Whether that member knows of a leader."""
+        """Return whether the member knows a leader."""
         status = await self.status(address)
         return status is not None and bool(status.leader)
 
     def keep_alive(self, lease: int, ttl: float, asked: float, lost: Callable[[], None]) -> Renewals:
-        """Renews a lease of `ttl` seconds, asked for at `asked` (monotonic), from a thread of its own; close it
-        in the end. `lost` is called when the lease is gone or could not be renewed in time."""
+        """Keep a lease of `ttl` seconds, requested at `asked` (monotonic), alive from a separate thread. Close the
+        result when done. `lost` is called if the lease is gone or could not be renewed in time."""
         return Renewals(lease, ttl, asked, self._connected, LEASE_KEEP_ALIVE.path, lost)
 
     def _connected(self, attempt: int) -> grpc.Channel:
-        """A channel for threads, with the present endpoints and certificate."""
+        """Return a synchronous channel with the current endpoints and certificate."""
         address = self._addresses[attempt % len(self._addresses)]
         if self._tls is None:
             return grpc.insecure_channel(address, options=_options(address))
@@ -407,11 +406,10 @@ class EtcdClient:
     async def watch(
         self, key: bytes, range_end: bytes, start: int
     ) -> AsyncGenerator[tuple[int, list[pb.Event]], None]:
-        """(revision, its events) of all whole revisions from `start` on, for ever, across failures.
+        """Yield (revision, its events) for every revision from `start` on, resuming after failures.
 
-        Raises Compacted when `start`, or the point to resume from, is no longer kept, or when the members
-        belong to another cluster than before (a restored backup).
-        """
+        Raises Compacted if `start` or the resume point was compacted, or if the members now belong to another cluster
+        (a restored backup)."""
         cluster = 0
         delay = 0.0
         while True:
@@ -429,7 +427,7 @@ class EtcdClient:
                             raise Compacted("the store was replaced while it was watched")
                         cluster = response.header.cluster_id
                         if not response.events and not response.created:
-                            # Progress: a watch that is up to date has seen all until here.
+                            # A progress notification: the watch has seen everything up to this revision.
                             start = max(start, response.header.revision + 1)
                         for revision, events in _by_revision(response.events):
                             if revision >= start:
@@ -442,7 +440,7 @@ class EtcdClient:
 
 
 async def _first_connected(endpoints: Sequence[_Endpoint], timeout: float) -> _Endpoint | None:
-    """The first of the endpoints to connect (the earlier in the list when several do), or None in time."""
+    """Return the first endpoint to connect (the earliest in the list if several do), or None on a timeout."""
     usable = [each for each in endpoints if not each.closed]
     if not usable:
         return None
@@ -453,7 +451,7 @@ async def _first_connected(endpoints: Sequence[_Endpoint], timeout: float) -> _E
 
 
 def _by_revision(events: Sequence[pb.Event]) -> list[tuple[int, list[pb.Event]]]:
-    """Events, which come in order, grouped by the revision that made them."""
+    """Group ordered events by revision."""
     groups: list[tuple[int, list[pb.Event]]] = []
     for event in events:
         revision = event.kv.mod_revision
@@ -466,7 +464,7 @@ def _by_revision(events: Sequence[pb.Event]) -> list[tuple[int, list[pb.Event]]]
 async def _watch_once(
     endpoint: _Endpoint, key: bytes, range_end: bytes, start: int
 ) -> AsyncGenerator[pb.WatchResponse, None]:
-    """The responses of one watch on one endpoint, fragments put together. Raises Compacted, Unavailable."""
+    """Yield the responses of one watch on one endpoint, with fragments reassembled. Raises Compacted or Unavailable."""
     endpoint.check_open()
     method = endpoint.channel.stream_stream(
         WATCH.path,

@@ -1,4 +1,4 @@
-"""The election over etcd: candidates queue with a key each, under a lease; the oldest key leads."""
+"""Leader election on etcd. Each candidate writes a key under a lease, and the oldest key is the leader."""
 
 from __future__ import annotations
 
@@ -26,25 +26,25 @@ from pyswarm.concurrency import Background, SingleFlight, run_concurrently, unbr
 from pyswarm.errors import NotFound, Unavailable
 
 _OBJECTS_A_SECOND, _MOST_PATIENCE = 1000, 10.0
-"""A lease on the lead lives a second longer for so many objects in the store, up to so many seconds."""
+"""The leader's lease is one second longer for each this many objects in the store, up to this many seconds."""
 _SIZE_CHECK = 60.0
-"""Seconds between two looks at whether the store has outgrown the lease on the lead."""
+"""Seconds between checks of whether the store's size needs a longer lease."""
 _EVICT = 0.4
-"""Seconds for one attempt to end another candidate's lease."""
+"""The timeout in seconds for one attempt to revoke another candidate's lease."""
 _RETRY = 0.2
 """Seconds between a candidate's attempts while the store cannot be reached."""
 
 
 class Election:
-    """The part of `manager.store.Store` that is about who leads."""
+    """The leader election part of `manager.store.Store`."""
 
     def __init__(self, client: EtcdClient, keys: Keys, ended: Callable[[str], None]) -> None:
-        """`ended` is told the key of each candidacy of ours that is over."""
+        """`ended` is called with the key of each of our candidacies when it ends."""
         self._client = client
         self._keys = keys
         self._ended = ended
         self._abandoned: set[int] = set()
-        """Leases that could not be given back yet."""
+        """Leases that could not be revoked yet."""
 
     @asynccontextmanager
     async def campaign(
@@ -54,7 +54,7 @@ class Election:
             try:
                 await self._revoke_abandoned()
                 await self._supersede(candidate)
-                lease = await self._grant(max(ttl, await self._patience()))
+                lease = await self._grant(max(ttl, await self._lease_for_size()))
             except Unavailable:
                 await asyncio.sleep(_RETRY)
                 continue
@@ -62,7 +62,7 @@ class Election:
                 fence = await self._win(candidate, lease, until_gone)
                 if fence is not None:
                     lease.watch_over(self._gone(fence))
-                    lease.tend(self._fit(fence, lease, ttl))
+                    lease.tend(self._keep_lease_sized(fence, lease, ttl))
                     yield _EtcdLeadership(fence, lease, self._confirm, self._client)
                     return
             finally:
@@ -71,33 +71,33 @@ class Election:
                     await self._revoke(id)
                 self._ended(self._keys.candidate(lease.id).decode())
 
-    async def _patience(self) -> float:
-        """Seconds that the lead of a cluster of this size should outlast silence: the larger it is, the more
-        its leader, its etcd and their machine have to do, and the more a change of the leader costs."""
+    async def _lease_for_size(self) -> float:
+        """Return the minimum lease in seconds for a cluster of this size. A larger cluster loads its leader and etcd
+        more, and a leader change costs more."""
         request = pb.RangeRequest(
             key=self._keys.objects, range_end=successor(self._keys.objects), count_only=True
         )
         found = await self._client.call(RANGE, request, repeatable=True)
         return min(_MOST_PATIENCE, 1.0 + found.count / _OBJECTS_A_SECOND)
 
-    async def _fit(self, fence: Fence, lease: _Lease, silence: float) -> None:
-        """Hold the lead by another lease whenever one of another time is asked for, or the store has outgrown the
-        present one; until cancelled. `silence` is what was asked for at first."""
+    async def _keep_lease_sized(self, fence: Fence, lease: _Lease, silence: float) -> None:
+        """Until cancelled, move the election key to a new lease whenever another duration is requested or the store's
+        size needs one. `silence` is the initial duration."""
         while True:
             silence = await lease.next_wish(silence, _SIZE_CHECK)
             try:
-                wanted = max(silence, await self._patience())
+                wanted = max(silence, await self._lease_for_size())
                 if abs(wanted - lease.ttl) >= 1.0:
                     other = await self._grant(wanted)
-                    lease.others.append(other)  # both are renewed until it is known which one counts
-                    await self._hang(fence, other)
+                    lease.others.append(other)  # both are renewed until it is known which one holds the key
+                    await self._move_key(fence, other)
                     await lease.replaced_by(other)
                 lease.met(silence)
             except (Unavailable, NotFound):
                 await asyncio.sleep(_RETRY)
 
-    async def _hang(self, fence: Fence, lease: _Lease) -> None:
-        """Have the election key go with another lease. Commits see that it was written, and are sent again."""
+    async def _move_key(self, fence: Fence, lease: _Lease) -> None:
+        """Attach the election key to another lease. Concurrent commits see that the key was written, and are resent."""
         key = fence.key.encode()
         put = pb.PutRequest(key=key, ignore_value=True, lease=lease.id)
         request = pb.TxnRequest(
@@ -117,13 +117,14 @@ class Election:
         return _Lease(self._client, answer.ID, float(answer.TTL or seconds), asked)
 
     async def _supersede(self, candidate: str) -> None:
-        """End what a former process of this candidate left (it was killed): its lease need not run out."""
+        """Revoke the lease that a killed earlier process of this candidate left, instead of waiting for it to
+        expire."""
         for kv in await self._candidates():
             if kv.value == candidate.encode():
                 await self._revoke_one(kv.lease, None)
 
     async def _candidates(self) -> Sequence[pb.KeyValue]:
-        """All candidates' keys, the leader's first."""
+        """Return all candidates' keys, the leader's first."""
         request = pb.RangeRequest(
             key=self._keys.election,
             range_end=successor(self._keys.election),
@@ -133,7 +134,7 @@ class Election:
         return (await self._client.call(RANGE, request, repeatable=True)).kvs
 
     async def _win(self, candidate: str, lease: _Lease, until_gone: UntilGone | None) -> Fence | None:
-        """The fence once all older candidates are gone; None if the lease was lost while waiting."""
+        """Wait until all older candidates are gone and return the fence, or None if the lease was lost meanwhile."""
         async with run_concurrently(self._queue(candidate, lease.id, until_gone), lease.lost.wait()) as (
             turn,
             lost,
@@ -142,8 +143,8 @@ class Election:
             return turn.result() if turn.done() and not lost.done() else None
 
     async def _queue(self, candidate: str, lease: int, until_gone: UntilGone | None) -> Fence | None:
-        """Stand behind the candidates that are there and wait for each to go. None if etcd does not know the lease any
-        more: whoever renews it may not have heard of that yet."""
+        """Queue behind the existing candidates and wait for each to go. Returns None if etcd no longer has the lease,
+        which the renewing thread may not have noticed yet."""
         key = self._keys.candidate(lease)
         while True:
             try:
@@ -157,7 +158,7 @@ class Election:
                 return None
 
     async def _enlist(self, key: bytes, candidate: str, lease: int) -> int:
-        """Write the candidate's key unless it is there; returns the revision of its creation."""
+        """Write the candidate's key unless it exists, and return its creation revision."""
         put = pb.PutRequest(key=key, value=candidate.encode(), lease=lease)
         request = pb.TxnRequest(
             compare=[_created(key, 0)],
@@ -170,7 +171,7 @@ class Election:
         return answer.responses[0].response_range.kvs[0].create_revision
 
     async def _outlast(self, ahead: pb.KeyValue, revision: int, until_gone: UntilGone | None) -> None:
-        """Until the candidate ahead has gone, or its lease was ended since there is nobody any more to renew it."""
+        """Wait until the candidate ahead is gone, revoking its lease if its process is dead."""
         until_deleted = self._until_deleted(ahead.key, revision)
         if until_gone is None:
             await until_deleted
@@ -184,8 +185,8 @@ class Election:
             deleted.result()
 
     async def _evict(self, lease: int) -> None:
-        """End the lease of a candidate that is gone: again and again, since etcd's members may just be electing
-        a leader of their own, and lose what they are asked meanwhile."""
+        """Revoke a dead candidate's lease. It is retried, because etcd's members may be electing their own leader and
+        lose requests meanwhile."""
         request = pb.LeaseRevokeRequest(ID=lease)
         while True:
             with contextlib.suppress(Unavailable, NotFound):
@@ -196,7 +197,7 @@ class Election:
             await asyncio.sleep(0.05)
 
     async def _ahead(self, created: int) -> tuple[pb.KeyValue, int] | None:
-        """The candidate just before the one created at that revision, and the revision of this answer."""
+        """Return the candidate just ahead of the one created at this revision, and the response's revision."""
         request = pb.RangeRequest(
             key=self._keys.election,
             range_end=successor(self._keys.election),
@@ -215,18 +216,18 @@ class Election:
                     return
 
     async def _gone(self, fence: Fence) -> None:
-        """Returns when the election key was removed, by whomever."""
+        """Return once the election key is deleted."""
         with contextlib.suppress(Compacted):
             await self._until_deleted(fence.key.encode(), fence.create_revision)
 
     async def _confirm(self, fence: Fence) -> None:
-        """That the fence holds now, which a majority of the members answers for."""
+        """Confirm with a majority of the members that the fence still holds."""
         found = (await self._client.read(pb.RangeRequest(key=fence.key.encode(), keys_only=True))).kvs
         if not found or found[0].create_revision != fence.create_revision:
             raise Deposed(NOT_LEADING)
 
     async def _revoke(self, lease: int) -> None:
-        """Give the lease back at once; if that fails, remember it for the next campaign."""
+        """Revoke the lease now, or remember it for the next campaign if that fails."""
         self._abandoned.add(lease)
         with contextlib.suppress(Unavailable):
             await unbroken(self._revoke_abandoned(timeout=1.0))
@@ -246,7 +247,7 @@ class Election:
         return candidates[0].value.decode() if candidates else None
 
     async def leaders(self) -> AsyncGenerator[str | None, None]:
-        """The leader now and at each change. Waits while the store cannot be reached."""
+        """Yield the current leader, and then each new one. Waits while the store is unreachable."""
         seen: list[str | None] = []
         prefix = self._keys.election
         while True:
@@ -281,24 +282,24 @@ class Election:
 
 
 def _created(key: bytes, revision: int) -> pb.Compare:
-    """That the key was created at this revision; 0: that it is not there."""
+    """Return a comparison that the key was created at this revision (0: that it does not exist)."""
     return pb.Compare(key=key, target=pb.Compare.CREATE, result=pb.Compare.EQUAL, create_revision=revision)
 
 
 class _Lease:
-    """A lease that is kept alive until it is dropped. `lost` is set when that could not be done in time."""
+    """A lease that is renewed until it is dropped. `lost` is set if a renewal fails to arrive in time."""
 
     def __init__(self, client: EtcdClient, id: int, ttl: float, asked: float) -> None:
-        """`asked` is the event loop's time at which the lease was asked for."""
+        """`asked` is the event loop time at which the lease was requested."""
         self.id = id
         self.lost = asyncio.Event()
         self.ttl = ttl
-        """Seconds of silence that are outlasted."""
+        """Seconds that the lease lasts without renewal."""
         self.others: list[_Lease] = []
-        """Leases that were to stand in for this one."""
+        """Leases that were granted to replace this one."""
         self._counts = self
         self._wish: tuple[float, asyncio.Future[None]] | None = None
-        """Seconds of silence that are to be outlasted, and who waits for that."""
+        """A requested lease duration in seconds, and the future of the caller that waits for it."""
         self._wished = asyncio.Event()
         self._renewals = client.keep_alive(id, ttl, asked, self.lost.set)
         self._tended = Background()
@@ -308,21 +309,22 @@ class _Lease:
         self.tend(self._until(ending))
 
     def tend(self, work: Coroutine[None, None, None]) -> None:
-        """Do some work for as long as the lease is held."""
+        """Run `work` for as long as the lease is held."""
         self._tended.start(work, f"tend lease {self.id:x}")
 
     async def wish(self, silence: float) -> None:
-        """Returns once so many seconds of silence are outlasted. Raises Deposed. For one at a time."""
+        """Request a lease of `silence` seconds and wait until it is in effect. Raises Deposed. Only one caller at a
+        time."""
         done = asyncio.get_running_loop().create_future()
         self._wish = silence, done
         self._wished.set()
         async with run_concurrently(self.lost.wait()) as (lost,):
             await until_first(done, lost)
         if self.lost.is_set():
-            raise Deposed("this manager does not lead any more")
+            raise Deposed("this manager is no longer the leader")
 
     async def next_wish(self, last: float, timeout: float) -> float:
-        """The next wish that is not met, or the last one again after `timeout` seconds."""
+        """Return the next requested duration, or the last one after `timeout` seconds."""
         await within(timeout, self._wished.wait())
         return last if self._wish is None else self._wish[0]
 
@@ -334,13 +336,13 @@ class _Lease:
             self._wished.clear()
 
     async def replaced_by(self, other: _Lease) -> None:
-        """It counts from now on, and the one that did is let go."""
+        """Switch to the lease `other`, and stop renewing the previous one."""
         former, self._counts, self.ttl = self._counts, other, other.ttl
         self.watch_over(other.lost.wait())
         await former.let_go()
 
     async def let_go(self) -> None:
-        """Stop renewing, which is no loss."""
+        """Stop renewing without marking the lease as lost."""
         await self._renewals.close()
 
     async def _until(self, ending: Coroutine[None, None, object]) -> None:
@@ -358,8 +360,8 @@ class _Lease:
 
 
 class _EtcdLeadership:
-    """`Leadership`. Those who ask at the same time whether it holds share a question to etcd, one that is put after
-    they have asked."""
+    """Implements `Leadership`. Concurrent `confirm` calls share one etcd request, which is sent after all of them
+    started."""
 
     def __init__(
         self,
@@ -373,7 +375,7 @@ class _EtcdLeadership:
         self._lease = lease
         self._confirm = confirm
         self._questions = SingleFlight[int, None]()
-        """By how many were put before each."""
+        """Keyed by the number of requests sent before."""
         self._put = 0
         self._turn = asyncio.Lock()
 

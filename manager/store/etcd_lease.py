@@ -1,11 +1,9 @@
-"""Keeps one lease alive from a thread of its own.
+"""Keeps one lease alive from a separate thread.
 
-The lead hangs on a lease of some seconds. The manager's event loop may be held up for longer than that: a large
-cluster's state is read, a plan is made for thousands of tasks, the machine is overloaded. Were renewals its
-work, the lead would be lost, the next leader would be held up in the same way, and nobody would ever lead. So
-a thread renews; the event loop is only asked for a sign of life, and one that gives none for `HUNG` seconds
-loses the lease, for then somebody else should lead.
-"""
+Leadership depends on a lease of a few seconds. The manager's event loop can be blocked for longer, by loading a large
+state, planning thousands of tasks or an overloaded machine. If the loop renewed the lease, each leader in turn would
+stall and lose it. So a thread renews the lease and only checks that the loop is alive. If the loop does not respond for
+`HUNG` seconds, renewals stop so that another manager takes over."""
 
 from __future__ import annotations
 
@@ -23,31 +21,30 @@ from manager.store.etcd_pb import rpc_pb2 as pb
 from pyswarm.clock import in_step
 
 HUNG = 15.0
-"""Seconds without a sign of life from the event loop after which its lease is let go."""
+"""Seconds without a response from the event loop after which renewals stop."""
 
 ASKED = 3.0
-"""Seconds after a sign of life at which the next one is asked for."""
+"""Seconds between checks that the event loop is alive."""
 
 SELDOM, LONGEST_PAUSE = 5.0, 10.0
-"""Seconds between two renewals: from which on the stream is closed in between (while one is open, gRPC looks five times
-a second whether an answer has come), and at most, so that signs of life are asked for in time."""
+"""Seconds between renewals. From the first value on, the stream is closed in between, because gRPC polls an open one
+five times a second. The second is the maximum, so that the event loop is checked in time."""
 
 Connect = Callable[[int], grpc.Channel]
-"""A channel to an endpoint; the argument counts the attempts, so that each goes to another one. Called in the
+"""Returns a channel to an endpoint. The argument counts attempts, so that each uses another one. Called in the
 thread."""
 
 
 class Renewals:
-    """Renews a lease until it is closed, gone, or cannot be renewed in time; tells the last two once.
+    """Renews a lease until it is closed, gone, or cannot be renewed in time. The last two are reported once.
 
-    The time counts from when a renewal was *asked* for, so that we give up no later than etcd does (but for
-    one last question, for it may have been us who stood still, not etcd; what is written meanwhile is fenced).
-    """
+    The time counts from when a renewal was *requested*, so we give up no later than etcd does. One last attempt is made
+    after that, in case this process stalled and not etcd; writes in the meantime are fenced."""
 
     def __init__(
         self, lease: int, ttl: float, asked: float, connect: Connect, method: str, lost: Callable[[], None]
     ) -> None:
-        """`asked` is the monotonic time at which the lease was asked for; `lost` is called in the event loop."""
+        """`asked` is the monotonic time at which the lease was requested. `lost` is called in the event loop."""
         self._lease = lease
         self._ttl = ttl
         self._good_until = asked + ttl
@@ -89,11 +86,11 @@ class Renewals:
         self._seen = time.monotonic()
 
     def _in_loop(self, call: Callable[[], None]) -> None:
-        with contextlib.suppress(RuntimeError):  # the loop is closed: nobody is left to be told
+        with contextlib.suppress(RuntimeError):  # the loop is closed, so there is nothing to notify
             self._loop.call_soon_threadsafe(call)
 
     def _renewed(self) -> bool:
-        """Renew, again and again while there is time; False when the lease is not ours any more."""
+        """Renew the lease, retrying while there is time. Returns False if the lease is lost."""
         while not self._over.is_set() and time.monotonic() - self._seen < HUNG:
             asked = time.monotonic()
             granted = self._ask(self._ttl / 2)
@@ -106,7 +103,7 @@ class Renewals:
         return False
 
     def _ask(self, timeout: float) -> int | None:
-        """The seconds that the lease was given, 0 when it is gone; None when nobody answered."""
+        """Return the seconds granted, 0 if the lease is gone, or None if there was no response."""
         if self._channel is None:
             self._channel = self._connect(self._attempts)
             self._attempts += 1
@@ -130,18 +127,17 @@ class Renewals:
 
 
 class _Stream:
-    """One stream of questions and answers.
+    """One keep-alive stream.
 
-    It stays open between frequent renewals: a call for each of them would cost two new threads every time. An answer
-    is waited for only once there is a question, because gRPC looks ten times a second whether one has come.
-    """
+    It stays open between frequent renewals, because each new call would start two threads. Responses are read only
+    after a request, because gRPC polls ten times a second while waiting."""
 
     def __init__(self, channel: grpc.Channel, method: str) -> None:
         self._questions: SimpleQueue[pb.LeaseKeepAliveRequest | None] = SimpleQueue()
         self._asked: SimpleQueue[bool] = SimpleQueue()
-        """True for each question whose answer is to be read; False: no more will come."""
+        """True for each request whose response must be read, and False at the end."""
         self._answers: SimpleQueue[int | None] = SimpleQueue()
-        """Seconds granted; None: the stream has ended."""
+        """The seconds granted, or None when the stream has ended."""
         call = channel.stream_stream(
             method,
             request_serializer=pb.LeaseKeepAliveRequest.SerializeToString,
@@ -152,7 +148,7 @@ class _Stream:
         self._reader.start()
 
     def ask(self, lease: int, timeout: float) -> int | None:
-        """The seconds granted, 0 when the lease is gone; None without an answer in time."""
+        """Return the seconds granted, 0 if the lease is gone, or None on a timeout."""
         self._questions.put(pb.LeaseKeepAliveRequest(ID=lease))
         self._asked.put(True)
         try:

@@ -1,9 +1,8 @@
-"""What a commit checks and writes, and where objects lie in etcd's keys. Pure.
+"""The layout of etcd's keys, and what a commit checks and writes. Pure.
 
-<prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire), without its version: that is etcd's mod_revision
+<prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
-<prefix>/election/<lease>      a candidate, under its lease; the oldest key leads
-"""
+<prefix>/election/<lease>      a candidate, under its lease; the oldest key is the leader"""
 
 from __future__ import annotations
 
@@ -16,10 +15,10 @@ from pyswarm.objects import KINDS, Kind, kind_of, unique_name
 from pyswarm.transport.wire import encode
 
 MAX_OPERATIONS = 10_000
-"""Keys that one commit may compare or write: etcd runs with --max-txn-ops of this. An object costs one, a
-unique name another, the fence one."""
+"""The most keys that one commit may compare or write (etcd's --max-txn-ops). An object, a unique name and the fence
+cost one each."""
 MAX_BYTES = 10 * 1024 * 1024 - 65_536
-"""Bytes of one commit's request: etcd runs with --max-request-bytes=10485760, less room for its envelope."""
+"""The largest commit request in bytes: etcd's --max-request-bytes=10485760, minus room for the envelope."""
 
 ObjectKey = tuple[Kind, str]
 
@@ -29,7 +28,7 @@ class CommitTooLarge(Invalid):
 
 
 def check_operations(count: int) -> None:
-    """Raises CommitTooLarge."""
+    """Raise CommitTooLarge if there are too many operations."""
     if count > MAX_OPERATIONS:
         raise CommitTooLarge(
             f"a commit of {count} operations is over the limit of {MAX_OPERATIONS}: commit in smaller parts"
@@ -37,7 +36,7 @@ def check_operations(count: int) -> None:
 
 
 def check_bytes(size: int) -> None:
-    """Raises CommitTooLarge."""
+    """Raise CommitTooLarge if the request is too large."""
     if size > MAX_BYTES:
         raise CommitTooLarge(
             f"a commit of {size} bytes is over the limit of {MAX_BYTES}: commit in smaller parts"
@@ -47,8 +46,7 @@ def check_bytes(size: int) -> None:
 def in_parts(
     changes: Iterable[Change], operations: int = 1000, size: int = 4 * 1024 * 1024
 ) -> Iterator[list[Change]]:
-    """Changes that need not happen together, in commits of a good size: at most that many keys and about
-    that many bytes each."""
+    """Split changes that need not be atomic into commits of at most `operations` keys and about `size` bytes."""
     part: list[Change] = []
     count = length = 0
     for change in changes:
@@ -69,7 +67,7 @@ def key_of(change: Change) -> ObjectKey:
 
 
 def check_distinct(changes: Sequence[Change]) -> None:
-    """Each object at most once, each with an id and without a slash in it. Raises Invalid."""
+    """Raise Invalid unless each object appears once and has an id without a slash."""
     seen: set[ObjectKey] = set()
     for change in changes:
         key = key_of(change)
@@ -82,7 +80,8 @@ def check_distinct(changes: Sequence[Change]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class NameStep:
-    """One unique name in one commit: who must have it before, and who has it afterwards ("": nobody)."""
+    """One unique name in a commit: the id that must own it before, and the one that owns it afterwards ("" for
+    none)."""
 
     kind: Kind
     name: str
@@ -91,11 +90,10 @@ class NameStep:
 
 
 def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> list[NameStep]:
-    """The names that the changes take, keep and give back, in the order of the changes.
+    """Return the names that the changes take, keep or release, in the order of the changes.
 
-    `renamed` holds the stored names of objects whose name the store knows to differ from the one in the
-    change; all others are taken to keep theirs. Raises StaleWrite if two changes want one name.
-    """
+    `renamed` has the stored names of objects that are known to be renamed; all others are assumed to keep theirs.
+    Raises StaleWrite if two changes claim the same name."""
     before: dict[tuple[Kind, str], str] = {}
     after: dict[tuple[Kind, str], str] = {}
     for change in changes:
@@ -111,8 +109,8 @@ def name_steps(changes: Sequence[Change], renamed: Mapping[ObjectKey, str]) -> l
 
 
 def rivals(changes: Sequence[Change]) -> bool:
-    """Whether, going by the changes, two objects in the store would have the same name: then one of them at
-    least is being renamed, and only the store knows which."""
+    """Return whether two existing objects in the changes have the same name. At least one of them is then being
+    renamed, and only the store knows which."""
     seen: set[tuple[Kind, str]] = set()
     for change in changes:
         if change.obj.meta.version and (name := unique_name(change.obj)):
@@ -127,7 +125,7 @@ def name_taken(kind: Kind, name: str, id: str) -> StaleWrite:
 
 
 def stale(change: Change, found: int) -> StaleWrite:
-    """The error for a change whose object is at version `found` (0: not there)."""
+    """Return the error for a change whose object is at version `found` (0 if it does not exist)."""
     kind, id = key_of(change)
     expected = change.obj.meta.version
     if not found:
@@ -140,12 +138,12 @@ def stale(change: Change, found: int) -> StaleWrite:
 
 
 def successor(prefix: bytes) -> bytes:
-    """The end of the range of all keys that start with `prefix` (which does not end in 0xff)."""
+    """Return the end of the range of keys that start with `prefix`, which must not end in 0xff."""
     return prefix[:-1] + bytes((prefix[-1] + 1,))
 
 
 class Keys:
-    """The names of the keys under one prefix."""
+    """Builds and parses the keys under one prefix."""
 
     def __init__(self, prefix: str) -> None:
         self.objects = f"{prefix}/obj/".encode()
@@ -165,7 +163,7 @@ class Keys:
         return self.election + f"{lease:016x}".encode()
 
     def parse(self, key: bytes) -> ObjectKey:
-        """The kind and id of an object's key. Raises Fatal for a key that pyswarm does not write."""
+        """Return the kind and id in an object's key. Raises Fatal for a key that pyswarm does not write."""
         kind, _, id = key[len(self.objects) :].decode(errors="replace").partition("/")
         for known in KINDS:
             if kind == known and id:

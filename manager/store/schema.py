@@ -1,9 +1,8 @@
-"""The schema of the stored state: whether this version may read and write what is there. Pure.
+"""Checks whether this version may read and write the stored state's schema. Pure.
 
-Fields and kinds of objects that are added do not change the schema: what is absent reads as its default, and fields
-that a version does not know are kept (`pyswarm.transport.message`). It changes where an older version would do harm
-with what a newer one has written; then the leader raises the number in the cluster's record, once all managers know it.
-"""
+New fields and kinds of object do not change the schema: missing fields read as their defaults, and unknown fields are
+preserved (`pyswarm.transport.message`). The schema changes only when an older version would do harm with a newer one's
+data. The leader then raises the number in the cluster record, once all managers support it."""
 
 from __future__ import annotations
 
@@ -15,10 +14,10 @@ from pyswarm.objects import SCHEMA_VERSION, Cluster, Object
 
 
 def refuse_newer(objects: Iterable[Object]) -> None:
-    """Raises Fatal if the cluster's record is of a schema that this version does not know."""
+    """Raise Fatal if the cluster record has a newer schema than this version supports."""
     for obj in objects:
         if isinstance(obj, Cluster) and obj.schema_version > SCHEMA_VERSION:
             raise Fatal(
-                f"the cluster's state has schema {obj.schema_version}, and pyswarm {__version__} knows schemas up to "
-                f"{SCHEMA_VERSION}: install the version here that the other managers run"
+                f"the cluster's state has schema {obj.schema_version}, and pyswarm {__version__} knows "
+                f"schemas up to {SCHEMA_VERSION}: install the version that the other managers run"
             )

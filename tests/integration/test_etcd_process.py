@@ -505,7 +505,7 @@ async def test_full_store_says_so_and_recovers(tmp_path: Path, root: KeyPair) ->
         await member.start()
         store = member.store()
         membership = Membership(store.client)
-        with pytest.raises(Unavailable, match=r"disk quota .*make room by themselves"):
+        with pytest.raises(Unavailable, match=r"disk quota .*free space automatically"):
             for n in range(600):  # etcd knows its size when it writes its database: each second
                 spec = ConfigSpec(name=f"c{n}", data=os.urandom(900_000))
                 await store.commit([Put(Config(id=f"c{n}", spec=spec))])

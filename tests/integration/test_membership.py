@@ -74,7 +74,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
     survivors = group.membership(*rest)
     await when_ready(lambda: survivors.remove(leader.config.name))
     assert leader.supervision is not None
-    with pytest.raises(MemberRemoved, match="taken this one out of their group"):
+    with pytest.raises(MemberRemoved, match="removed this one from their group"):
         await within(leader.supervision)
     await when_ready(lambda: survivors.remove(leader.config.name))
     last = rest[1]

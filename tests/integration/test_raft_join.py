@@ -221,7 +221,7 @@ async def test_a_join_that_was_killed_goes_on_where_it_stood(
 
 async def test_only_managers_with_a_record_may_join(cluster: Cluster) -> None:
     stranger = await cluster.new(record=False)
-    with pytest.raises(PermissionDenied, match="m2 is not to be a manager"):
+    with pytest.raises(PermissionDenied, match="m2 does not have the manager role"):
         await cluster.join(stranger)
     root = cluster.group.root
     pair = issue(root, Subject("w1", "worker", CLUSTER), time.time())
@@ -274,7 +274,7 @@ async def test_a_manager_that_was_taken_out_and_is_wanted_again_starts_from_noth
     joining.removed(member.config)  # as the manager's process does then
     assert not joining.begun(member.config)
     await member.stop()
-    with pytest.raises(PermissionDenied, match="m2 is not to be a manager"):
+    with pytest.raises(PermissionDenied, match="m2 does not have the manager role"):
         await cluster.join(member)
     await cluster.role("m2", "manager")
     await cluster.join(member)

@@ -72,7 +72,7 @@ async def test_what_was_written_before_stores_were_sealed_is_read(tmp_path: Path
         await sealed.commit([Put(service("new", "name-in-clear"))])
         assert [o.id for o in (await sealed.list()).objects] == ["new", "old"]
         assert await plain.get("task", "old") == await sealed.get("task", "old")
-        with pytest.raises(Fatal, match="no key to open it"):
+        with pytest.raises(Fatal, match="no key to decrypt it"):
             await plain.get("service", "new")
         with pytest.raises(Fatal, match="another key"):
             await stranger.list()

@@ -54,7 +54,7 @@ async def test_a_full_store_makes_room_by_itself(member: Member) -> None:
     try:
         await store.commit([Put(Config(id="kept", spec=ConfigSpec(name="kept", data=b"x")))])
         refused = await overwrite(store, 2000)
-        assert "has reached its disk quota and takes no writes: the managers make room" in refused
+        assert "has reached its disk quota and takes no writes: the managers free space" in refused
         membership = Membership(store.client)
         assert list((await membership.alarms()).values()) == ["NOSPACE"]
         upkeep = asyncio.create_task(membership.keep_room(member.config.local_endpoint, period=0.2))

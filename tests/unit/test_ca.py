@@ -171,7 +171,7 @@ async def test_asking_twice_makes_one_node(
     first = await service.issue(again, ANYONE)
     assert (await service.issue(again, ANYONE)).node_id == first.node_id == node_id_of(again.csr)
     assert len((await store.list("node")).objects) == 1
-    with pytest.raises(Conflict, match="joined as worker already"):
+    with pytest.raises(Conflict, match="already joined as worker"):
         await service.issue(replace(again, token=manager), ANYONE)
 
 

@@ -294,7 +294,9 @@ async def test_a_deposed_leader_tells_everybody_and_answers_nothing_more() -> No
         with pytest.raises(Deposed):
             await rig.task
         for late in (rig.controller.submit(create("late")), rig.controller.read(lambda view: 1)):
-            with pytest.raises(Deposed, match="does not lead"):  # or the loss would end the manager's process
+            with pytest.raises(
+                Deposed, match="no longer the leader"
+            ):  # or the loss would end the manager's process
                 await late
         assert rig.names() == []
 

@@ -164,7 +164,7 @@ def test_flags_that_newer_versions_call_otherwise() -> None:
         (
             '{"level":"warn","msg":"apply request took too long: crc mismatch"}',
             Unavailable,
-            "it said nothing",
+            "no error was logged",
         ),
         (
             '{"level":"fatal","msg":"discovery failed","error":"cannot fetch cluster info from peer urls: could '
@@ -172,7 +172,7 @@ def test_flags_that_newer_versions_call_otherwise() -> None:
             PeersSilent,
             "the other managers do not answer",
         ),
-        ("", Unavailable, "it said nothing"),
+        ("", Unavailable, "no error was logged"),
         ('{"level":"fatal","msg":"something new"}', Unavailable, "something new"),
     ],
 )

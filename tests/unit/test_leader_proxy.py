@@ -201,7 +201,7 @@ async def test_streams_end_with_the_lead_and_say_why() -> None:
     stream = events(proxy)
     await anext(stream)
     proxy.resigned()
-    with pytest.raises(Unavailable, match="does not lead"):
+    with pytest.raises(Unavailable, match="no longer the leader"):
         await anext(stream)
     assert handler.ended.is_set()
 

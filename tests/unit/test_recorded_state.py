@@ -33,7 +33,7 @@ def test_all_of_it_is_read(path: Path) -> None:
 
 def test_a_newer_schema_is_refused() -> None:
     newer = Cluster(id="c", schema_version=SCHEMA_VERSION + 1)
-    with pytest.raises(Fatal, match="install the version here that the other managers run"):
+    with pytest.raises(Fatal, match="install the version that the other managers run"):
         refuse_newer([newer])
     packed = backup.pack(backup.Backup(created_at=0.0, revision=1, objects=(newer,)))
     with pytest.raises(Invalid, match=f"schema {SCHEMA_VERSION + 1}"):

@@ -137,7 +137,7 @@ def test_the_present_root_ends_a_rotation_and_begins_none(
 ) -> None:
     present = authority.root(cluster)
     back = RotateCARequest(cert=present.cert.decode(), key=present.key.decode())
-    with pytest.raises(Conflict, match="has already"):
+    with pytest.raises(Conflict, match="already has"):
         authority.begin_rotation(cluster, back)
     assert authority.begin_rotation(rotating, back).root_ca == cluster.root_ca
 
