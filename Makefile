@@ -7,7 +7,7 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-freeze bench-lab bench-load bench-page record-builds compare-docker sim chaos chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-network bench-freeze bench-lab bench-load bench-page record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 .PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
 
 help: ## List the targets
@@ -110,6 +110,9 @@ sim: .venv/installed-dev ## Random histories of a simulated cluster (SEEDS=10000
 
 chaos: deps-dev .venv/installed-dev ## Faults of every kind on a real cluster, and the judgement (SEED=7, CHAOS=1h; as root)
 	$(BIN)/python -m tests.chaos --seed $(or $(SEED),1)
+
+chaos-data: deps-dev .venv/installed-dev ## Run commands and faults against PostgreSQL, SQLite and an mmap writer (SEED=7, ROUNDS=200; as root)
+	$(BIN)/python -m tests.chaos.storm --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),200)
 
 chaos-postgres: deps-dev .venv/installed-dev ## A PostgreSQL under load whose node is drained, killed, cut off, filled up (SEED=7, ROUNDS=20; as root)
 	$(BIN)/python -m tests.chaos.postgres --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),20)

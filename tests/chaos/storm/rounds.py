@@ -1,0 +1,292 @@
+"""The storm's rounds: each runs one user command or fault, and then has the oracle compare content.
+
+Every acknowledged record has to be there afterwards, with two exceptions. After a failover, records newer than the
+copy's stated time may be missing. After a restore, records newer than the backup must be in a `.kept-DATE` volume.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import signal
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from cli.machine.lab import Machine
+from pyswarm.host import supervisor
+from pyswarm.objects import NodeState, Volume
+from tests.chaos import disks
+from tests.chaos.storm import oracle, stack
+from tests.e2e.cluster import until
+from tests.e2e.lab_cluster import LabCluster
+
+DISK = 2000
+"""MiB of each worker."""
+PATIENCE = 300.0
+"""Seconds. A node whose agent was stopped counts as down only after three minutes."""
+
+
+@contextmanager
+def storm(letter: str, seed: int) -> Iterator[Storm]:
+    """Run the stack under load on a manager and three workers that cannot see each other's files."""
+    private = tempfile.mkdtemp(prefix="psstorm-", dir="/var/tmp")
+    swarm = LabCluster(letter, 1, 3, private_dirs=(private,))
+    try:
+        for machine in swarm.lab.machines[1:]:
+            disks.give(machine, DISK)
+        swarm.init()
+        swarm.lab.join_all()
+        with Storm(swarm, random.Random(seed)).under_load() as running:
+            yield running
+    except BaseException:
+        print(f"seed {seed}; logs: {swarm.keep_logs(Path(f'/tmp/pyswarm-storm-{swarm.name}'))}")
+        for question in ("node ls", "stack ps --no-trunc storm", "volume ls", "volume trash", "why storm"):
+            answer = swarm.run_cli(*question.split())
+            print(f"$ pyswarm {question}\n{answer.stdout}{answer.stderr}")
+        raise
+    finally:
+        swarm.leave()
+        Path(private).rmdir()
+
+
+class Storm:
+    """The stack, its clients, and what can happen to them."""
+
+    def __init__(self, swarm: LabCluster, rng: random.Random) -> None:
+        self._swarm = swarm
+        self._rng = rng
+        self._workers = swarm.lab.machines[1:]
+        self._version = 0
+        self._concurrent: list[str] = []
+        self._backed_up: dict[str, float] = {}
+        """By service: when its last backup was requested."""
+        protocols = {
+            "pg": oracle.postgres_protocol,
+            "sqlite": oracle.line_protocol,
+            "mmap": oracle.line_protocol,
+        }
+        self._ledgers = {
+            name: oracle.Ledger(name, protocol(swarm.first.address, stack.PORTS[name]))
+            for name, protocol in protocols.items()
+        }
+        self.events: dict[str, Callable[[str], None]] = {
+            "update": self._update,
+            "scale to 0 and prune": self._scale_and_prune,
+            "down": self._down,
+            "drain two nodes": self._drain_two,
+            "leave and join": self._leave_and_join,
+            "remove a partitioned node": self._remove_partitioned,
+            "stop the agent": self._stop_agent,
+            "power cut": self._power_cut,
+            "full disk": self._fill_disk,
+            "backup": self._back_up,
+            "restore": self._restore,
+        }
+
+    @contextmanager
+    def under_load(self) -> Iterator[Storm]:
+        """Deploy the stack, and write to it for the duration of the block."""
+        self._swarm.build("storm", stack.image_context(self._swarm.directory))
+        created = self._swarm.run_cli("secret", "create", "key", "-", input="RESTIC_PASSWORD=storm\n")
+        assert created.returncode == 0, created.stderr
+        self._deploy()
+        over = threading.Event()
+        work = [*(each.write_until for each in self._ledgers.values()), self._watch_writers]
+        threads = [threading.Thread(target=each, args=(over,)) for each in work]
+        for thread in threads:
+            thread.start()
+        try:
+            self._wait_for_writes()
+            yield self
+        finally:
+            over.set()
+            for thread in threads:
+                thread.join()
+
+    def play(self, event: str = "") -> str:
+        """Play one round, by default a random one, and return a summary."""
+        event = event or self._rng.choice(sorted(self.events))
+        service, started = self._rng.choice(sorted(self._ledgers)), time.monotonic()
+        self.events[event](service)
+        self._wait_for_writes()
+        for ledger in self._ledgers.values():
+            missing = self._missing(ledger)
+            assert not missing, (
+                f"{event}: {ledger.name} has lost acknowledged records: {sorted(missing)[:10]}"
+            )
+        assert not self._concurrent, f"{event}: two writers at once: {self._concurrent[:3]}"
+        records = sum(len(each.acknowledged) for each in self._ledgers.values())
+        return f"{event} ({service}): {records} records intact after {time.monotonic() - started:.0f} s"
+
+    # ------------------------------------------------------------------------------ user commands
+
+    def _deploy(self) -> None:
+        file = self._swarm.directory / "compose.yml"
+        file.write_text(stack.compose_file(self._swarm.directory / "backups", self._version))
+        self._swarm.cli("stack", "deploy", "--timeout", f"{PATIENCE:.0f}s", "-c", str(file), "storm")
+
+    def _update(self, service: str) -> None:
+        """Replace every task. The anonymous volume's content has to come back from the trash."""
+        self._version += 1
+        text, name = f"scratch {self._version}", f"rescued{self._version}"
+        self._swarm.wait_running("storm_scratch", 1, PATIENCE)
+        self._swarm.cli("exec", "storm_scratch.1", "sh", "-c", f"echo {text} > /scratch/file")
+        before = self._trashed_scratch()
+        self._deploy()
+        (id,) = until(
+            lambda: self._trashed_scratch() - before, "the anonymous volume is in the trash", PATIENCE
+        )
+        self._swarm.cli("volume", "trash", "--restore", id, "--name", name)
+        assert (self._home(name).state / f"agent/volumes/{name}/_data/file").read_text() == f"{text}\n"
+
+    def _scale_and_prune(self, service: str) -> None:
+        services = [f"storm_{name}" for name in self._ledgers]
+        self._swarm.cli("service", "scale", *(f"{name}=0" for name in services))
+        self._swarm.cli("volume", "prune", "--all", "--force")
+        self._swarm.cli("service", "scale", "--detach", *(f"{name}=1" for name in services))
+
+    def _down(self, service: str) -> None:
+        file = self._swarm.directory / "external.yml"
+        file.write_text(stack.external_file())
+        self._swarm.cli("compose", "-p", "storm", "-f", str(file), "down", "--volumes", "--remove-orphans")
+        self._deploy()
+
+    def _drain_two(self, service: str) -> None:
+        """Drain the service's node, and then the node that its volumes are moving to."""
+        name = stack.VOLUMES[service][0]
+        first = self._home(name)
+        self._swarm.cli("node", "update", "--availability", "drain", first.name)
+        volume = self._volume(name)
+        second = self._machine(volume.move.to if volume.move else volume.node_id)
+        time.sleep(self._rng.uniform(0.0, 2.0))
+        self._swarm.cli("node", "update", "--availability", "drain", second.name)
+        (third,) = (each for each in self._workers if each not in (first, second))
+        for each in (*self._ledgers, "scratch"):
+            until(
+                lambda each=each: self._swarm.on(f"storm_{each}", third.name), f"{each} has moved", PATIENCE
+            )
+        for machine in (first, second):
+            self._swarm.cli("node", "update", "--availability", "active", machine.name)
+
+    def _back_up(self, service: str) -> None:
+        self._backed_up[service] = time.time()
+        self._swarm.cli("volume", "backup", *stack.VOLUMES[service])
+
+    def _restore(self, service: str) -> None:
+        if service not in self._backed_up:
+            self._back_up(service)
+        self._swarm.cli("volume", "restore", stack.VOLUMES[service][0])
+        self._wait_for_writes()
+        ledger, kept = self._ledgers[service], oracle.texts_in_kept_volumes(self._workers)
+        newer = (number for number, at in self._missing(ledger).items() if at >= self._backed_up[service])
+        ledger.forget([number for number in newer if ledger.text(number) in kept])
+
+    # ------------------------------------------------------------------------------ faults
+
+    def _leave_and_join(self, service: str) -> None:
+        with self._losing_node(service, wait_for_copies=False) as home:
+            former = self._swarm.nodes()[home.name].id
+            home.pyswarm("leave")
+            self._swarm.wait_node(home.name, NodeState.DOWN, PATIENCE)
+            if removed_first := self._rng.random() < 0.5:
+                self._swarm.cli("node", "rm", former)
+            self._swarm.lab.join(home)
+            if not removed_first:
+                self._swarm.cli("node", "rm", home.name)
+
+    def _remove_partitioned(self, service: str) -> None:
+        with self._losing_node(service) as home:
+            for other in self._swarm.lab.machines:
+                if other != home:
+                    self._swarm.lab.partition(home, other)
+            self._swarm.cli("node", "rm", "--force", home.name)
+            self._wait_for_failover(service, home)
+            self._swarm.lab.heal()
+            home.pyswarm("leave", "--force")
+            self._swarm.lab.join(home)
+
+    def _stop_agent(self, service: str) -> None:
+        with self._losing_node(service) as home:
+            os.kill(supervisor.holder(home.run / "supervisor.lock"), signal.SIGTERM)
+            self._wait_for_failover(service, home)
+            home.pyswarm("start")
+
+    def _power_cut(self, service: str) -> None:
+        with self._losing_node(service) as home:
+            home.kill()
+            if self._rng.random() < 0.5:
+                self._wait_for_failover(service, home)
+            home.start()
+
+    def _fill_disk(self, service: str) -> None:
+        machine = self._rng.choice([self._home(stack.VOLUMES[service][0]), *self._workers])
+        disks.fill(machine)
+        time.sleep(self._rng.uniform(5.0, 15.0))
+        disks.free(machine)
+
+    @contextmanager
+    def _losing_node(self, service: str, *, wait_for_copies: bool = True) -> Iterator[Machine]:
+        """Yield the service's node. Afterwards, forgive the loss of records that are newer than the copy which a
+        service has failed over to. That copy has to be at least as new as the one that was reported before."""
+        names, began = [name for each in stack.VOLUMES.values() for name in each], time.time()
+        if wait_for_copies:
+            until(lambda: all(self._copy_time(name) > began for name in names), "copies are fresh", PATIENCE)
+        before = {name: (self._volume(name).started_from, self._copy_time(name)) for name in names}
+        home = self._home(stack.VOLUMES[service][0])
+        yield home
+        self._swarm.wait_node(home.name, NodeState.READY, PATIENCE)
+        self._wait_for_writes()
+        for ledger in self._ledgers.values():
+            name = stack.VOLUMES[ledger.name][0]
+            (previous, promised), stated = before[name], self._volume(name).started_from
+            if stated and stated != previous:
+                assert stated >= promised, f"{name} failed over to an older copy than the one reported"
+                ledger.forget([number for number, at in self._missing(ledger).items() if at >= stated])
+
+    # ------------------------------------------------------------------------------ looking
+
+    def _volume(self, name: str) -> Volume:
+        return self._swarm.ask(lambda client: client.get(Volume, name))
+
+    def _trashed_scratch(self) -> set[str]:
+        lines = self._swarm.cli("volume", "trash", "--format", "{{.ID}} {{.Volume}}").splitlines()
+        return {line.split()[0] for line in lines if line.endswith(" storm_scratch.1:/scratch")}
+
+    def _copy_time(self, name: str) -> float:
+        return max((copy.at for copy in self._volume(name).copies), default=0.0)
+
+    def _machine(self, node_id: str) -> Machine:
+        return self._swarm.lab.machine(
+            next(n for n, node in self._swarm.nodes().items() if node.id == node_id)
+        )
+
+    def _home(self, name: str) -> Machine:
+        return self._machine(self._volume(name).node_id)
+
+    def _missing(self, ledger: oracle.Ledger) -> dict[int, float]:
+        deadline = time.monotonic() + PATIENCE
+        while (missing := ledger.missing()) is None:
+            assert time.monotonic() < deadline, f"{ledger.name} does not answer"
+            time.sleep(oracle.PAUSE)
+        return missing
+
+    def _wait_for_writes(self) -> None:
+        now = time.time() + 1.0  # an answer that was already on its way does not count
+        for ledger in self._ledgers.values():
+            until(lambda ledger=ledger: ledger.written_since(now), f"{ledger.name} takes writes", PATIENCE)
+
+    def _wait_for_failover(self, service: str, home: Machine) -> None:
+        others = [each.name for each in self._workers if each != home]
+        until(
+            lambda: any(self._swarm.on(f"storm_{service}", name) for name in others),
+            f"{service} runs on another node",
+            PATIENCE,
+        )
+
+    def _watch_writers(self, over: threading.Event) -> None:
+        while not over.wait(0.2):
+            self._concurrent += oracle.concurrent_writers(self._workers, stack.MARKERS)
