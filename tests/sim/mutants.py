@@ -188,12 +188,13 @@ RARE: dict[str, int] = {
     "a new leader looks at nothing": 20,
     "global services stay where they do not fit any more": 69,
     "a command has its own idea of what is up to date": 34,
-    "a slot that fits nowhere holds up the update": 84,
+    "a slot that fits nowhere holds up the update": 75,
     "start-first waits for room that the old task has": 98,
     "an update stops what nothing can follow": 20,
     "an update that was paused for want of a place stays so": 245,
-    "a successor waits for nodes that are down": 246,
-    "a volume waits for the node that it was to move to": 32,
+    "a successor waits for nodes that are down": 444,
+    "a volume waits for the node that it was to move to": 15,
+    "a returning node's healthy tasks are restarted": 45,
 }
 """Bugs that few histories find, and the seed of one that did. It is played first; where the managers act otherwise by
 now, and it finds nothing any more, all the others are."""
