@@ -139,8 +139,14 @@ async def _joined(client: Client, spec: ServiceSpec) -> ServiceSpec:
     for text in container.volumes_from:
         ref, _, mode = text.partition(":")
         for mount in (await find(client, ref)).spec.container.mounts:
-            if mount.type in ("bind", "volume") and mount.source:
-                mounts.setdefault(mount.target, replace(mount, read_only=mount.read_only or mode == "ro"))
+            own = mounts.get(mount.target)
+            anonymous = (
+                own is not None
+                and own.type == "volume"
+                and (not own.source or ANONYMOUS in own.volume_labels)
+            )
+            if mount.type in ("bind", "volume") and mount.source and (own is None or anonymous):
+                mounts[mount.target] = replace(mount, read_only=mount.read_only or mode == "ro")
     container = replace(container, links=links, mounts=tuple(mounts.values()), volumes_from=())
     return replace(spec, task=replace(spec.task, container=container))
 

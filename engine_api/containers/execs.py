@@ -69,11 +69,11 @@ class Execs:
             self._known.popitem(last=False)
         return made
 
-    async def detach(self, client: Client, asked: Exec) -> None:
+    async def detach(self, call: Call, asked: Exec) -> None:
         """Start a detached command, which keeps running without this process. Returns once it is running or has failed
         to start."""
         begun = asyncio.Event()
-        work = self._detached.start(_run_detached(client, asked, begun), f"exec {asked.id}")
+        work = self._detached.start(_run_detached(call, asked, begun), f"exec {asked.id}")
         asked.running = True
         async with run_concurrently(begun.wait()) as (waiting,):
             await until_first(work, waiting)
@@ -162,7 +162,7 @@ async def start(call: Call) -> web.StreamResponse:
     if all(size := _size(body.get("ConsoleSize"))):
         await asked.session.resize(*size)
     if as_bool(body.get("Detach"), "Detach"):
-        await call.request.app[KEY].detach(call.client, asked)
+        await call.request.app[KEY].detach(call, asked)
         return done()
     # This Tty decides whether the output is framed; whether the command has a terminal was set at create.
     connection = Connection(call.request, terminal=as_bool(body.get("Tty"), "Tty"), wanted=asked.streams)
@@ -183,7 +183,7 @@ async def start(call: Call) -> web.StreamResponse:
     return connection.close()
 
 
-async def _run_detached(client: Client, asked: Exec, begun: asyncio.Event) -> None:
+async def _run_detached(call: Call, asked: Exec, begun: asyncio.Event) -> None:
     """Run a detached command, setting `begun` when it starts and recording its exit code."""
 
     async def inputs() -> AsyncIterator[ExecInputMessage]:
@@ -192,7 +192,7 @@ async def _run_detached(client: Client, asked: Exec, begun: asyncio.Event) -> No
         await asyncio.Event().wait()
 
     try:
-        async with aclosing(client.exec(inputs())) as messages:
+        async with aclosing(call.client.exec(inputs())) as messages:
             async for message in messages:
                 begun.set()
                 if message.kind == "exit":
@@ -203,6 +203,8 @@ async def _run_detached(client: Client, asked: Exec, begun: asyncio.Event) -> No
         raise
     finally:
         asked.running = False
+        if asked.exit_code is not None:
+            in_container(call, asked.container, "exec_die", execID=asked.id, exitCode=str(asked.exit_code))
 
 
 async def resize(call: Call) -> web.Response:

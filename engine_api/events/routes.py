@@ -20,6 +20,8 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Invalid, Unavailable
 from pyswarm.remote.resuming import RetryWindow
 
+EARLIEST = 1e-6
+"""A time before all events, other than the 0 that means none."""
 PAST = 0.5
 """Seconds to wait for the cluster's past events, so that they can be merged in order with this process's."""
 
@@ -28,7 +30,7 @@ async def events(call: Call) -> web.StreamResponse:
     """Stream events until `until`. With `since`, start with the past events that the leader and this process retain. A
     client that has read the response headers misses no later event."""
     filters = checked(call.filters())
-    known, since = call.request.app[KEY], call.moment("since")
+    known, since = call.request.app[KEY], _since(call)
     if 0 < call.moment("until") < since:
         raise Invalid(
             f"`since` time ({call.text('since')}) cannot be after `until` time ({call.text('until')})"
@@ -63,6 +65,12 @@ async def events(call: Call) -> web.StreamResponse:
     return response
 
 
+def _since(call: Call) -> float:
+    """Return the time from which past events are wanted, or 0 for none. As with dockerd, `since=0` and an `until`
+    without `since` ask for all of them."""
+    return call.moment("since") or (EARLIEST if call.text("since") or call.text("until") else 0.0)
+
+
 async def _until(past: deque[Message], moment: float, write: Callable[[Message], Awaitable[None]]) -> None:
     """Write the past events up to `moment` (Unix nanoseconds)."""
     while past and past[0]["timeNano"] <= moment:
@@ -72,7 +80,7 @@ async def _until(past: deque[Message], moment: float, write: Callable[[Message],
 async def _of_the_cluster(call: Call) -> AsyncGenerator[Message]:
     """Yield the events of the cluster's objects, across leader changes. The first message is empty and marks the point
     from which nothing is missed."""
-    since, until = call.moment("since"), call.moment("until")
+    since, until = _since(call), call.moment("until")
     memory, retries = Memory(), RetryWindow()
     if since:
         await memory.recall(call.client)

@@ -49,7 +49,7 @@ def network(obj: Network, services: Mapping[str, Struct] | None = None) -> Struc
     spec = obj.spec
     pools = [go_struct("network.IPAMConfig", {}, written(pool, _POOL)) for pool in _pools(obj)]
     options = strings(spec.driver.options)
-    if obj.vni:
+    if obj.vni and spec.driver.name != "bridge":
         options[VXLAN_OPTION] = str(obj.vni)
     return go_struct(
         "network.Inspect",
@@ -111,6 +111,14 @@ def _pools(obj: Network) -> Sequence[IpamPool]:
     """Return the allocated pools merged with their requested settings or, before allocation, the requested pools."""
     if not obj.pools:
         return obj.spec.ipam
+    if (
+        obj.spec.driver.name == "bridge"
+        and len(obj.spec.ipam) == len(obj.pools)
+        and all(p.subnet for p in obj.spec.ipam)
+    ):
+        return (
+            obj.spec.ipam
+        )  # as dockerd does: Terraform replaces a network that shows a gateway it did not ask for
     asked = obj.spec.ipam + (IpamPool(),) * len(obj.pools)
     return [
         replace(wish, subnet=pool.subnet, gateway=pool.gateway or wish.gateway)

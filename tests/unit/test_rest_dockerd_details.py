@@ -1,0 +1,64 @@
+"""Details of the Engine API in which tools rely on dockerd's behaviour."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from dataclasses import replace
+
+import pytest
+
+from pyswarm.objects import AllocatedPool, Network, Task, TaskState
+from pyswarm.specs import Driver, IpamPool, NetworkSpec
+from tests.unit.docker_engine import world
+from tests.unit.rest_client import rest_over
+
+
+async def test_a_bridge_shows_only_the_addresses_that_were_asked_for(tmp_path):
+    """Terraform and OpenTofu replace a network whose configuration differs from what they sent."""
+    spec = NetworkSpec(name="asked", driver=Driver(name="bridge"), ipam=(IpamPool(subnet="10.77.8.0/24"),))
+    asked = Network(
+        id="a" * 25, spec=spec, vni=4200, pools=(AllocatedPool(subnet="10.77.8.0/24", gateway="10.77.8.1"),)
+    )
+    pools = (AllocatedPool(subnet="10.0.9.0/24", gateway="10.0.9.1"),)
+    chosen = Network(id="b" * 25, spec=replace(spec, name="chosen", ipam=()), vni=4201, pools=pools)
+    async with rest_over(tmp_path, asked, chosen) as rest:
+        shown = await rest("GET", "/networks/asked")
+        assert (shown["IPAM"]["Config"], shown["Options"]) == ([{"Subnet": "10.77.8.0/24"}], {})
+        shown = await rest("GET", "/networks/chosen")
+        assert shown["IPAM"]["Config"] == [{"Subnet": "10.0.9.0/24", "Gateway": "10.0.9.1"}]
+
+
+async def test_an_inherited_volume_wins_over_an_anonymous_one(tmp_path):
+    async with rest_over(tmp_path, *world(0.0)) as rest:
+        rest.manager.played.answers["image.inspect"] = {"Id": "sha256:abc", "Config": {}}
+        body = {"Image": "web", "Cmd": ["true"], "Volumes": {"/test": {}}}
+        await rest("POST", "/containers/create?name=first", body, status=201)
+        inheriting = {**body, "HostConfig": {"VolumesFrom": ["first"]}}
+        await rest("POST", "/containers/create?name=second", inheriting, status=201)
+        first, second = [
+            (await rest("GET", f"/containers/{name}/json"))["Mounts"] for name in ("first", "second")
+        ]
+        assert [each["Name"] for each in second] == [first[0]["Name"]]
+
+
+@pytest.mark.parametrize("since", [{"since": "0"}, {}])
+async def test_past_events_come_with_since_zero_or_only_until(tmp_path, since):
+    async with rest_over(tmp_path, *world(0.0)) as rest, asyncio.timeout(60):
+        rest.manager.played.answers |= {"image.inspect": {"Id": "sha256:" + "ab" * 32}, "image.tag": {}}
+        await rest("POST", "/images/web/tag?repo=shop&tag=2", status=201)
+        async with rest.http.get("/events", params={**since, "until": str(int(time.time()) + 1)}) as response:
+            assert [json.loads(line)["Action"] for line in (await response.read()).splitlines()] == ["tag"]
+
+
+async def test_a_detached_exec_reports_its_exit(tmp_path):
+    objects = world(0.0)
+    task = next(each for each in objects if isinstance(each, Task) and each.status.state == TaskState.RUNNING)
+    async with rest_over(tmp_path, *objects) as rest, asyncio.timeout(60):
+        rest.manager.played.exec_code = 3
+        made = await rest("POST", f"/containers/{task.id}/exec", {"Cmd": ["false"]}, status=201)
+        async with rest.http.get("/events", params={"filters": '{"event":["exec_die"]}'}) as response:
+            await rest("POST", f"/exec/{made['Id']}/start", {"Detach": True})
+            attributes = json.loads(await response.content.readline())["Actor"]["Attributes"]
+        assert (attributes["execID"], attributes["exitCode"]) == (made["Id"], "3")
