@@ -1,1 +1,1 @@
-"""The node agent: runs assigned tasks as OCI containers and reports what it sees."""
+"""The node agent: runs assigned tasks as OCI containers and reports their status."""

@@ -1,6 +1,8 @@
-"""A node whose address changes, as DHCP gives it another: it goes by the new one. A manager's etcd tells the others
-(`manager.raft.membership`), and its record all nodes. It takes no address at which the others might not reach it: a
-cable that was pulled out for a while must not lead the cluster over another link for good."""
+"""Switches a node to its new address after a change, for example by DHCP.
+
+A manager announces the new address to the other managers through etcd (`manager.raft.membership`), and to all nodes
+through its node record. It never switches to an address at which the others might not reach it: a briefly unplugged
+cable must not move cluster traffic to another interface permanently."""
 
 from __future__ import annotations
 
@@ -23,16 +25,16 @@ log = logging.getLogger(__name__)
 
 _ANY_PORT = 9
 _ANSWER = 1.0
-"""Seconds that another manager has to answer."""
+"""Timeout in seconds for connecting to another manager."""
 _CONTAINERS = ("docker", "br-", "veth", "cni", "virbr")
-"""Links whose addresses are for containers and guests."""
+"""Name prefixes of the interfaces that serve containers and virtual machines."""
 LOOKS = {"worker": 1, "manager": 5}
-"""How often a node finds its address gone, and the same other one, before it goes by that: a link that has just come up
-has none yet, and for a manager the others must change their ways."""
+"""How many checks in a row must confirm the new address before a node switches to it. An interface that has just come
+up has no address yet. Managers wait longer, because the other nodes must be reconfigured."""
 
 
 def is_here(address: str) -> bool:
-    """Whether a link of this machine has it."""
+    """Return whether an interface of this machine has the address."""
     with socket.socket(_family(address), socket.SOCK_DGRAM) as item:
         try:
             item.bind((address, 0))
@@ -42,8 +44,7 @@ def is_here(address: str) -> bool:
 
 
 def towards(managers: Iterable[str]) -> str:
-    """The address that this machine has for the first manager it has a way to; "" where there is none. Nothing is
-    sent."""
+    """Return the local address used to reach the first manager that has a route, or "". No packet is sent."""
     for place in managers:
         host = place.rpartition(":")[0].strip("[]")
         with suppress(OSError, ValueError), socket.socket(_family(host), socket.SOCK_DGRAM) as item:
@@ -53,8 +54,9 @@ def towards(managers: Iterable[str]) -> str:
 
 
 def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
-    """Settings of a node whose networks are to have another address, since theirs is gone; else none. May block for a
-    while when it is."""
+    """Return the settings to change because the node's data path address is gone; empty if there are none.
+
+    May block for a while if the address is gone."""
     if is_here(config.data_path_addr):
         return {}
     now = towards(config.managers)
@@ -70,7 +72,8 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
 
 
 def _good_for_a_manager(config: NodeConfig, address: str) -> bool:
-    """Whether another manager answers from there; for the only one, whether the machine has no other address."""
+    """Return whether another manager is reachable from `address`. For a single manager, return whether it is the
+    machine's only address."""
     others = [place for place in config.managers if place != config.api_address]
     return any(_answers(place, address) for place in others) if others else own_addresses(config) == {address}
 
@@ -85,7 +88,7 @@ def _answers(place: str, address: str) -> bool:
 
 
 def own_addresses(config: NodeConfig) -> set[str]:
-    """Those of the machine's own links, by which others may know it."""
+    """Return the IPv4 addresses of the machine's own interfaces, at which other nodes may reach it."""
     with closing(netlink.Socket()) as route:
         names = {link.index: link.name for link in route.links()}
         found = [
@@ -97,8 +100,8 @@ def own_addresses(config: NodeConfig) -> set[str]:
 
 
 def begin_anew(config: NodeConfig) -> None:
-    """Ends this process, and the manager's, which are started again at once: every part of them knows the former
-    address."""
+    """Terminate this process and the manager's, because all their components use the old address. Both are restarted
+    immediately."""
     log.warning("this node's address is %s now: its daemons begin anew with it", config.data_path_addr)
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):

@@ -1,4 +1,4 @@
-"""What this machine is and has, as the managers are told."""
+"""Builds the node description (platform, resources, plugins) that the agent reports to the managers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ PLUGINS = (
 
 
 def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescription:
-    """What this machine is and has."""
+    """Return the description of this machine."""
     return NodeDescription(
         hostname=socket.gethostname(),
         platform=Platform(architecture=platform.machine(), os="linux"),
@@ -50,21 +50,21 @@ def describe(config: NodeConfig, cgroup: str, devices: cdi.Devices) -> NodeDescr
 
 
 def subnets_differ(reported: Iterable[str], current: Iterable[str]) -> bool:
-    """Return whether the managers need to hear of the machine's current subnets. Those of labs do not count: they come
-    and go often, and lie in a range that no address pool uses (RFC 2544)."""
+    """Return whether the machine's subnets must be reported again. Subnets of labs are ignored: they change often, and
+    lie in a range that no address pool uses (RFC 2544)."""
     changed = map(ipaddress.ip_network, set(reported) ^ set(current))
     return any(subnet.network_address not in _TEST_NETWORKS for subnet in changed)
 
 
 def os_name() -> str:
-    """`Debian GNU/Linux 12 (bookworm)`."""
+    """Return the name of the operating system, such as `Debian GNU/Linux 12 (bookworm)`."""
     with contextlib.suppress(OSError):
         return platform.freedesktop_os_release().get("PRETTY_NAME", "Linux")
     return "Linux"
 
 
 def generic_resource(text: str) -> GenericResource:
-    """`gpu=2` (discrete) or `gpu=UUID1` (named). Raises Invalid."""
+    """Parse a generic resource: `gpu=2` (discrete) or `gpu=UUID1` (named). Raises Invalid."""
     kind, _, value = text.partition("=")
     if not kind or not value:
         raise Invalid(f"generic resource {text!r}: write it as kind=number or kind=name")

@@ -28,11 +28,11 @@ from pyswarm.objects import Task, TaskState, Volume, volume_name
 
 CHECK_PERIOD = 5.0
 STOP_AFTER, GRACE, KILL_AFTER = 0.5, 0.25, 0.9
-"""Shares of `failover`: when the agent stops a task, how long the task may take, and when the watchdog kills it."""
+"""Fractions of `failover`: when the agent stops a task, the task's grace period, and when the watchdog kills it."""
 
 
 class Fence:
-    """Knows when a manager last answered, and keeps the watchdog informed and running."""
+    """Tracks the last contact with a manager, stops fenced tasks, and keeps the watchdog up to date and running."""
 
     def __init__(
         self,
@@ -128,5 +128,5 @@ def failover_times(tasks: Iterable[Task], volumes: Iterable[Volume]) -> Iterable
 
 
 def to_stop(tasks: Iterable[Task], volumes: Iterable[Volume], away: float) -> Iterable[tuple[str, float]]:
-    """Return those of `failover_times` that must stop after `away` seconds without contact."""
+    """Return the entries of `failover_times` whose tasks must stop after `away` seconds without contact."""
     return [(id, failover) for id, failover in failover_times(tasks, volumes) if away > failover * STOP_AFTER]

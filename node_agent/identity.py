@@ -1,12 +1,11 @@
-"""This node's role and certificate: renewed in time, and changed when the node is promoted or demoted.
+"""Renews this node's certificate before it expires, and changes its role when it is promoted or demoted.
 
-A renewed certificate is for the key that is there, so that it is one file that is replaced. A promoted node asks
-for a manager's certificate and starts a manager, which joins the others by itself. A demoted one waits until the
-others have taken its manager out of Raft (its record says so), and ends it then: before, they might miss it.
+A renewal keeps the existing key, so that only one file is replaced. A promoted node requests a manager certificate and
+starts a manager, which joins the others automatically. A demoted node stops its manager only after its node record
+shows that the manager was removed from Raft, because the others may need it until then.
 
-While the root CA is replaced, managers say which roots to trust, and the node's record which one is to have signed
-its certificate.
-"""
+During a root CA rotation, the managers send the roots to trust, and the node record names the root that must sign this
+node's certificate."""
 
 from __future__ import annotations
 
@@ -28,14 +27,14 @@ from pyswarm.transport import pki
 log = logging.getLogger(__name__)
 
 LOOK = 60.0
-"""Seconds between two looks at the certificate's age, and at whether the daemons are those of the role."""
+"""Seconds between checks of the certificate's age and of whether the running daemons match the role."""
 RETRY = 1.0
 KNOWN_PERIOD = 5.0
-"""Seconds between two looks at whether the managers know what this node shows and trusts."""
+"""Seconds between checks that the managers know this node's current certificate and trusted roots."""
 
 
 class Identity:
-    """One node's, kept by its agent."""
+    """Keeps a node's certificate, trusted roots and role up to date."""
 
     def __init__(
         self,
@@ -46,8 +45,8 @@ class Identity:
         changed: Callable[[], None],
         clock: Clock,
     ) -> None:
-        """`config` are the node's settings now, and `take_role` changes its role in them. `renew` asks the CA,
-        `changed` is told when the certificate or the role is another one."""
+        """`config` returns the node's current settings, and `take_role` stores a new role in them. `renew` requests a
+        certificate from the CA. `changed` is called after the certificate or the role has changed."""
         self._config = config
         self._take_role = take_role
         self._renew = renew
@@ -58,10 +57,10 @@ class Identity:
         self._news = asyncio.Event()
         self._chance = random.Random().random()
         self._named = ""
-        """The address that the last certificate was asked for to name."""
+        """The advertised address at the time of the last certificate request."""
 
     def told(self, node: Node | None, roots: str = "") -> None:
-        """The node's record, and the roots (PEM) to trust, as a manager has just sent them."""
+        """Record the node object and the trusted roots (PEM) that a manager has just sent."""
         self._node = node if node is not None else self._node
         self._roots = roots or self._roots
         self._news.set()
@@ -99,9 +98,11 @@ class Identity:
             await self._new_certificate(role)
             self._take_role(role)
             config = self._config()
-            self._keep_key(config)  # before the manager's files go, among which it may be locked
+            # Before the manager's files are deleted: autolock may keep the key among them.
+            self._keep_key(config)
             await asyncio.to_thread(daemons.follow_role, config)
-            self._keep_key(config)  # and after it, who might have locked it once more
+            # Again afterwards, because the manager may have locked the key again before it stopped.
+            self._keep_key(config)
             self._changed()
         elif self._due(config):
             await self._new_certificate(role)
@@ -111,12 +112,12 @@ class Identity:
 
     @staticmethod
     def _keep_key(config: NodeConfig) -> None:
-        """A worker's key is in its file: autolock is for managers."""
+        """Store a worker's key in its plain file: autolock applies only to managers."""
         if config.role == "worker":
             keep_node_key(config.certs / "node.key")
 
     def _trust(self, config: NodeConfig) -> bool:
-        """Trust the roots that managers name; True when those are others than before."""
+        """Store the roots that the managers sent, and return whether they changed."""
         roots = self._roots
         if not roots or config.cert("ca.pem").decode() == roots:
             return False
@@ -138,8 +139,10 @@ class Identity:
         return self._clock.now() >= pki.renewal_time(who, self._chance)
 
     def _elsewhere(self, config: NodeConfig, cert: bytes) -> bool:
-        """Whether a manager's certificate names another address than it has now, as the managers know: the others'
-        etcds would not believe that it is there. Asked for once: a CA outside may name what it likes."""
+        """Return whether a manager's certificate lacks its current address, which the managers already know.
+
+        The other managers' etcd would reject connections from that address. Renewal is requested only once per address,
+        because an external CA may choose the names itself."""
         address = config.advertise_addr
         known = self._node is not None and self._node.status.addr == address
         return (
@@ -150,15 +153,17 @@ class Identity:
         )
 
     def _void(self, who: pki.Identity, role: str) -> bool:
-        """Whether the managers hold this certificate for void (they have revoked it, or signed another one since,
-        whose way here was cut), or it is for another role than the node's."""
+        """Return whether the certificate is for the wrong role or is no longer valid to the managers.
+
+        They may have revoked it, or issued a newer one that never arrived here."""
         node = self._node
         if node is None or node.spec.role != role:
             return False
         return who.role != role or who.serial != node.certificate_serial
 
     async def _new_certificate(self, role: str) -> None:
-        """Raises Unavailable where the managers have not written down the role yet."""
+        """Request and store a certificate for `role`. Raises Unavailable if the managers have not recorded the role
+        yet."""
         config = self._config()
         answer = await self._renew(pki.create_request(config.cert("node.key"), config.node_id).decode())
         if answer.role != role:
@@ -172,14 +177,14 @@ class Identity:
 
 
 def wanted_role(node: Node | None, now: str) -> str:
-    """The role to take: the record's, but a manager stays one for as long as it is a member of Raft."""
+    """Return the role in the node record, except that a manager stays a manager while it is a Raft member."""
     if node is None or (node.spec.role != "manager" and node.manager_status is not None):
         return now
     return node.spec.role
 
 
 def with_trust(said: NodeDescription, config: NodeConfig) -> NodeDescription:
-    """A node's description with the certificate that it shows now, and the root CAs that are trusted here."""
+    """Return the description with the issuer of the node's current certificate and the root CAs that it trusts."""
     roots, cert = config.cert("ca.pem"), config.cert("node.pem")
     return replace(
         said,
@@ -190,20 +195,21 @@ def with_trust(said: NodeDescription, config: NodeConfig) -> NodeDescription:
 
 
 def _store_roots(config: NodeConfig, roots: bytes) -> str:
-    """What this manager's etcd trusts; "" where that is what the node does."""
+    """Return the roots that this manager's etcd trusts, or "" if they are the same as the node's."""
     if config.role != "manager":
         return ""
     try:
         trusted = config.store_roots.read_bytes()
-    except OSError:  # it has not started yet
+    except OSError:  # etcd has not started yet
         return ""
     return "" if trusted == roots else trusted.decode()
 
 
 async def keep_known(session: Session, config: Callable[[], NodeConfig]) -> None:
-    """Begin a new session whenever the managers were told something else than what this node shows and trusts: a
-    rotation of the root CA waits until they know. What they were told is what counts, not what the last look here
-    has found: it may have changed, and back, since."""
+    """Reconnect whenever this node's certificate or trusted roots differ from what it reported to the managers.
+
+    A root CA rotation waits for that report. The comparison is with the reported values, not with those of the previous
+    check, because they may have changed and changed back in between."""
     while True:
         await asyncio.sleep(in_step(KNOWN_PERIOD))
         if session.said is not None and with_trust(session.said, config()) != session.said:

@@ -1,9 +1,8 @@
-"""What the agent's worker needs of the machine, as Protocols owned by the worker, their user.
+"""The interfaces (Protocols) through which the agent's worker uses the machine.
 
-`runtime/`, `images/`, `storage.py`, `network/` and `logs.py` implement them; the simulation has a fake set.
-All paths are absolute. All calls are coroutines that may run in parallel for different tasks; each is
-idempotent for the same task, since an agent that was killed in the middle repeats it.
-"""
+`runtime/`, `images/`, `storage/`, `network/` and `logs/` implement them; the simulation has fakes. All paths are
+absolute. Calls are coroutines that may run in parallel for different tasks. Each is idempotent for the same task,
+because an agent that was killed during a call repeats it."""
 
 from __future__ import annotations
 
@@ -26,7 +25,7 @@ from pyswarm.specs import Healthcheck, PortConfig
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Paths:
-    """Where an agent keeps things. Two agents on one machine differ in every field."""
+    """An agent's directories, cgroup and socket. Two agents on one machine differ in every field."""
 
     state: Path
     """On disk, 0700: `tasks/<id>/` (writable layer, log), `volumes/<name>/_data`, `agent.json`, images."""
@@ -39,12 +38,12 @@ class Paths:
 
     @property
     def docker_relay(self) -> Path:
-        """Where the agent of a worker takes connections to the managers' one, if containers here may have it."""
+        """The socket on which a worker relays connections to the managers' Engine API, if its containers may use it."""
         return self.run / "docker" / "docker.sock"
 
     @property
     def docker_socket(self) -> Path | None:
-        """What answers Docker's clients here for pyswarm; None where nothing does."""
+        """The socket that serves pyswarm's Engine API on this node, or None if there is none."""
         offered = (self.engine_socket, self.docker_relay)
         return next((path for path in offered if path is not None and path.is_socket()), None)
 
@@ -52,18 +51,18 @@ class Paths:
         return self.state / "tasks" / task_id
 
     def restarting(self, task_id: str) -> Path:
-        """A file that is there while the task's process is being restarted: its log goes on."""
+        """Return the marker file that exists while the task's process restarts, to show that its log will continue."""
         return self.task_run(task_id) / "restarting"
 
     def task_run(self, task_id: str) -> Path:
         return self.run / "tasks" / task_id
 
     def log(self, task_id: str) -> Path:
-        """The container's log in the k8s-file form that conmon writes; rotated ones have `.1`, `.2` ..."""
+        """Return the container's log file, in conmon's k8s-file format. Rotated files end in `.1`, `.2` and so on."""
         return self.task_state(task_id) / "log"
 
     def shm(self, task_id: str) -> Path:
-        """The shared memory of a task that lets others in (`ipc: shareable`)."""
+        """Return the shared memory directory of a task with `ipc: shareable`."""
         return self.task_run(task_id) / "mounts" / "shm"
 
     def netns(self, task_id: str) -> Path:
@@ -73,11 +72,11 @@ class Paths:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImageConfig:
-    """What the agent needs of an image's OCI configuration."""
+    """The fields of an image's OCI configuration that the agent uses."""
 
     id: str
     digest: str
-    """Of the manifest, `sha256:...`; the image id where the store has no manifest digest."""
+    """The manifest digest, `sha256:...`, or the image id if the store has no manifest digest."""
     entrypoint: tuple[str, ...] = ()
     cmd: tuple[str, ...] = ()
     env: tuple[str, ...] = ()
@@ -89,14 +88,14 @@ class ImageConfig:
     stop_signal: str = ""
     healthcheck: Healthcheck | None = None
     shell: tuple[str, ...] = ()
-    """What runs commands that are text (Dockerfile's SHELL); () is /bin/sh -c."""
+    """The shell for commands in shell form (Dockerfile's SHELL); () means /bin/sh -c."""
     os: str = "linux"
     architecture: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BindMount:
-    """A mount the OCI configuration gets, made ready by storage or network: `options` as in fstab."""
+    """A mount for the OCI configuration, prepared by the storage or network layer. `options` are as in fstab."""
 
     source: str
     target: str
@@ -105,23 +104,23 @@ class BindMount:
 
 
 def shared_memory(place: Path) -> BindMount:
-    """`Paths.shm` of a task, for its own container or one that joins its IPC namespace."""
+    """Return the /dev/shm mount of a task's `Paths.shm`, for its own container or one that joins its IPC namespace."""
     return BindMount(source=str(place), target="/dev/shm", options=("bind", "nosuid", "nodev", "noexec"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Exit:
-    """How a container ended."""
+    """A container's exit status."""
 
     code: int
-    """128 + signal when a signal ended it."""
+    """128 + the signal number if a signal killed the container."""
     oom_killed: bool = False
     finished_at: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Launch:
-    """Everything the runtime needs to make a container: pure data, so `oci_spec.config.build` is a function of it."""
+    """Everything the runtime needs to create a container. It is plain data, so `oci_spec.config.build` is pure."""
 
     task: Task
     image: ImageConfig
@@ -132,7 +131,7 @@ class Launch:
     """None runs in the host's network namespace (`network_mode: host`)."""
     hostname: str = ""
     env: Sequence[str] = ()
-    """Added after the image's and before the spec's (HOSTNAME, DOCKER_RESOURCE_*)."""
+    """Variables that override the image's and are overridden by the spec's (HOSTNAME, DOCKER_RESOURCE_*)."""
     cgroup_parent: str = "/pyswarm"
     user: tuple[int, int, tuple[int, ...]] = (0, 0, ())
     """uid, gid, additional gids, resolved from the image's passwd and group by storage."""
@@ -142,9 +141,9 @@ class Launch:
 
 
 ExecEvent = tuple[Literal["stdout", "stderr", "exit"], bytes]
-"""A piece of an exec's output; for `exit` the bytes are the decimal exit code."""
+"""A chunk of an exec's output. For `exit`, the bytes are the decimal exit code."""
 ExecInput = tuple[Literal["stdin", "eof", "resize", "detach"], bytes]
-"""What goes in; for `resize` the bytes are `ROWSxCOLS`; `detach` leaves the command to itself."""
+"""A chunk of an exec's input. For `resize`, the bytes are `ROWSxCOLS`; `detach` leaves the command running."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,15 +160,15 @@ class ExecRequest:
 
 
 class RuntimePort(Protocol):
-    """Containers by task id, under conmon and an OCI runtime."""
+    """Manages containers by task id, using conmon and an OCI runtime."""
 
     async def create(self, launch: Launch) -> int:
-        """Make the container and stop just before its process starts; returns the init's pid. Raises
-        Invalid with the runtime's own words when the spec cannot be run (no such command, bad mount)."""
+        """Create the container without starting its process, and return the pid of its init. Raises Invalid with the
+        runtime's error message if the spec cannot be run (no such command, bad mount)."""
         ...
 
     async def start(self, task_id: str) -> None:
-        """Let the created container's process run."""
+        """Start the process of a created container."""
         ...
 
     async def kill(self, task_id: str, signal: str) -> None:
@@ -177,33 +176,33 @@ class RuntimePort(Protocol):
         ...
 
     async def pause(self, task_id: str, paused: bool) -> None:
-        """Freeze all processes of a container that runs, or let them go on; SIGKILL ends them in any case."""
+        """Pause or unpause all processes of a running container. SIGKILL also kills paused processes."""
         ...
 
     async def limit(self, task: Task) -> None:
-        """Give a container that runs the limits of the task's spec. Raises Invalid."""
+        """Apply the resource limits of the task's spec to its running container. Raises Invalid."""
         ...
 
     async def wait(self, task_id: str) -> Exit:
-        """Return when the container has ended, at once if it did while nobody looked; for a conmon that was
-        killed the exit code is 137 when the container is gone and unknown otherwise."""
+        """Wait for the container to exit; return immediately if it already has. If conmon was killed, the exit code is
+        137 when the container is gone, and unknown otherwise."""
         ...
 
     async def delete(self, task_id: str) -> None:
-        """Remove every trace of the container (running or not) but its log and writable layer."""
+        """Remove the container, running or not. Only its log and writable layer are kept."""
         ...
 
     async def running(self, task_id: str) -> bool:
-        """Whether the container's init process lives."""
+        """Return whether the container's init process is alive."""
         ...
 
     async def busy(self, task_id: str) -> bool:
-        """Whether a client may wait for an answer: one is connected to what the container serves, or it serves
-        by UDP."""
+        """Return whether a client may be waiting for a response: the container has a client connection or serves
+        UDP."""
         ...
 
     async def known(self) -> Sequence[str]:
-        """Task ids that have a container here, running or ended, in sorted order: for adoption."""
+        """Return the sorted ids of the tasks that have a container here, running or exited. Used for adoption."""
         ...
 
     async def exec(
@@ -215,34 +214,36 @@ class RuntimePort(Protocol):
     async def attach(
         self, task_id: str, *, rows: int, cols: int, inputs: AsyncIterator[ExecInput], stdin: bool = True
     ) -> AsyncIterator[ExecEvent]:
-        """Join the streams of the container's own process, once there is one; ends with an `exit` event.
-        Closing it leaves the process to itself, and ends its input if that was for one client and `stdin` is
-        True. NotFound when there is no container in time."""
+        """Attach to the streams of the container's main process, once it exists. The last event is `exit`.
+
+        Closing the iterator leaves the process running, and closes its stdin if that was opened for a single client and
+        `stdin` is True. Raises NotFound if the container does not appear in time."""
         ...
 
     async def attached(self, task_id: str) -> None:
-        """Return when somebody is or was attached to the container."""
+        """Wait until a client is or has been attached to the container."""
         ...
 
     async def probe(self, task_id: str, argv: Sequence[str], timeout: float) -> tuple[int, str]:
-        """One health check: exit code (124 on timeout) and at most 4 KiB of output."""
+        """Run one health check, and return its exit code (124 on timeout) and at most 4 KiB of output."""
         ...
 
     async def stats(self, task_id: str) -> ContainerStats:
-        """Read the cgroup; NotFound when there is none."""
+        """Read resource usage from the container's cgroup. Raises NotFound if it has none."""
         ...
 
 
 class ImagePort(Protocol):
-    """Images by reference, kept by buildah in this agent's own store."""
+    """Manages images by reference, using buildah and this agent's own image store."""
 
     async def ensure(self, reference: str, policy: str, auth: str) -> ImageConfig:
-        """Have the image locally, pulled if the policy asks for it (`auth` is the task's registry_auth);
-        Invalid with the registry's reason when it cannot be had. Answers from memory when nothing is to do."""
+        """Make the image available locally, pulling it if the policy requires. `auth` is the task's registry_auth.
+
+        Uses an in-memory cache when no pull is needed. Raises Invalid with the registry's reason if the pull fails."""
         ...
 
     async def mount(self, image: ImageConfig) -> Path:
-        """The image's root file system, mounted read-only, once per image and shared by its tasks."""
+        """Mount the image's root file system read-only and return its path. All tasks of an image share one mount."""
         ...
 
     async def release(self, in_use: Sequence[str]) -> None:
@@ -262,92 +263,93 @@ class StoragePort(Protocol):
         configs: Mapping[str, Config],
         volumes: Mapping[str, Volume],
     ) -> tuple[Path, Sequence[BindMount]]:
-        """Mount the writable layer, create volumes (copying the image's content into a new one), write
-        secrets and configs to tmpfs; returns the root and the mounts in order. Invalid names the mount."""
+        """Mount the writable layer, create volumes (copying the image's content into new ones), and write secrets and
+        configs to tmpfs. Returns the root and the mounts in order. Raises Invalid, naming the mount at fault."""
         ...
 
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:
-        """(uid, gid, extra gids) and home of the user that the task runs as."""
+        """Return the (uid, gid, additional gids) and the home directory of the user that the task runs as."""
         ...
 
     async def release(self, task_id: str, *, keep_layer: bool) -> None:
-        """Unmount and remove what `prepare` made; the log is kept until `forget`, and so are the files of a container
-        made by hand."""
+        """Unmount and remove what `prepare` created. The log and the files of a standalone container are kept until
+        `forget`."""
         ...
 
     async def forget(self, task_id: str) -> None:
-        """Remove everything of the task from disk, its log too; or of a container made by hand, by its id."""
+        """Delete all files of a task, including its log. Also accepts the id of a standalone container."""
         ...
 
     def layer_image(self, owner: str) -> str:
-        """The id of the image that the files of a container made by hand lie on; "" before its first run."""
+        """Return the id of the image under a standalone container's writable layer, or "" before its first run."""
         ...
 
     async def known(self) -> Sequence[str]:
-        """Task ids that have anything here, sorted."""
+        """Return the sorted ids of the tasks that have files or mounts here."""
         ...
 
 
 class NetworkPort(Protocol):
-    """The node's end of the overlay networks, VIPs, DNS and published ports."""
+    """Manages this node's part of the overlay networks, VIPs, DNS and published ports."""
 
     async def start(self) -> None:
-        """Take over what a former agent left; make the base tables."""
+        """Adopt the network state that a previous agent left, and create the base tables."""
         ...
 
     async def attach(self, task: Task) -> Sequence[BindMount]:
-        """Make the task's namespace at Paths.netns(task.id), with loopback, one veth per network, addresses,
-        routes, its part of VIPs and DNS; returns the mounts for hosts, hostname and resolv.conf.
-        The networks' tables were given to `apply` before."""
+        """Create the task's network namespace at Paths.netns(task.id), with loopback, one veth per network, addresses,
+        routes, VIPs and DNS. Returns the mounts for hosts, hostname and resolv.conf. The networks' tables must have
+        been passed to `apply` first."""
         ...
 
     async def reconnect(self, task: Task) -> None:
-        """Bring a task that runs onto the networks that it is on now; the links that stay are not touched."""
+        """Connect a running task to the networks that it now lists, without touching unchanged interfaces."""
         ...
 
     async def publish(self, task: Task) -> Sequence[PortConfig]:
-        """Open the task's host-mode ports; returns them with the ports in use. Conflict when one is taken."""
+        """Publish the task's host-mode ports and return them with the actual port numbers. Raises Conflict if a port is
+        taken."""
         ...
 
     async def detach(self, task_id: str) -> None:
-        """Drop the namespace and all that belongs to it."""
+        """Delete the task's network namespace and everything that belongs to it."""
         ...
 
     async def apply(
         self, networks: Mapping[str, NetworkTable], ingress: Sequence[IngressPort], tasks: Mapping[str, Task]
     ) -> None:
-        """Make the kernel and DNS agree with these complete tables (only differences are touched)."""
+        """Update the kernel and DNS to match these complete tables, changing only what differs."""
         ...
 
     async def repair(self) -> Sequence[str]:
-        """Compare the kernel with what was applied and correct it; what was corrected, for the log."""
+        """Correct any drift of the kernel from the applied tables, and return a description of each fix for the log."""
         ...
 
     async def known(self) -> Sequence[str]:
-        """Task ids that have a namespace here, sorted."""
+        """Return the sorted ids of the tasks that have a network namespace here."""
         ...
 
     async def stop(self, *, remove: bool) -> None:
-        """Stop serving DNS; with `remove`, delete every bridge, link, table and namespace of ours."""
+        """Stop serving DNS. With `remove`, also delete all bridges, links, tables and namespaces of this agent."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wanted:
-    """Which lines of a log."""
+    """Selects the lines to read from a log."""
 
     follow: bool = False
     tail: int = -1
-    """How many of the last ones; less than 0 is all."""
+    """Number of lines from the end of the log; negative means all."""
     since: float = 0.0
-    """Unix time; 0 for none, here and in `until`."""
+    """Unix time. Here and in `until`, 0 means no limit."""
     until: float = 0.0
     stdout: bool = True
     stderr: bool = True
     tail_until: bool = False
-    """The tail ends at `until`."""
+    """Count `tail` back from `until` instead of from the end of the log."""
 
     @property
     def streams(self) -> frozenset[str]:
@@ -355,15 +357,14 @@ class Wanted:
 
 
 class LogPort(Protocol):
-    """Container logs: conmon's files, rotated, read and followed."""
+    """Reads and follows container logs: conmon's files, including rotated ones."""
 
     def read(self, task_id: str, wanted: Wanted) -> AsyncIterator[LogLine]:
-        """Lines in order, rotated files first."""
+        """Yield the selected lines in order, starting with the rotated files."""
         ...
 
     def batches(self, task_id: str, wanted: Wanted) -> AsyncIterator[Sequence[bytes]]:
-        """The same as they are written in the files, without their newlines, many at a time: see
-        `pyswarm.logs.batches`."""
+        """Like `read`, but yield batches of raw lines as stored, without newlines. See `pyswarm.logs.batches`."""
         ...
 
 
@@ -374,4 +375,4 @@ class LogLine:
     """Unix time in nanoseconds."""
     stream: Literal["stdout", "stderr"]
     data: bytes
-    """Without the newline, unless it ended the line (then with it)."""
+    """The text. It ends with a newline only if it completes a line."""

@@ -1,8 +1,7 @@
-"""The agent's process: `python -m node_agent.main STATE_DIR`, or with `--leave` to take down what is here.
+"""The agent process: `python -m node_agent.main STATE_DIR`. With `--leave`, it tears down this node's containers.
 
-SIGTERM ends the agent and leaves the containers running; the next agent adopts them. When the machine itself shuts down
-they are stopped first.
-"""
+SIGTERM stops the agent and leaves the containers running; the next agent adopts them. If the machine itself is shutting
+down, the containers are stopped first."""
 
 from __future__ import annotations
 
@@ -76,9 +75,9 @@ from pyswarm.transport.rpc import TLS
 log = logging.getLogger(__name__)
 
 ROTATE_PERIOD = 1.0
-"""Seconds between two looks at the size of the containers' logs."""
+"""Seconds between checks of the container logs' sizes."""
 IDLE_PERIOD = 5.0
-"""The same for a node without any."""
+"""Replaces ROTATE_PERIOD on a node without tasks."""
 COLLECT_PERIOD = 300.0
 TRASH_PERIOD = 5.0
 WIREGUARD_PERIOD = 60.0
@@ -87,9 +86,9 @@ SUBNETS_PERIOD = 10.0
 HEALTH_PERIOD = 10.0
 ADDRESS_PERIOD = 2.0
 WIREGUARD_KEY_LIFETIME = 12 * 3600.0
-"""Seconds, as Swarm's keys of encrypted networks have."""
+"""Seconds; the same lifetime as Swarm's keys for encrypted networks."""
 LACK_PAUSE = 1.0
-"""Seconds until a part of the agent's work goes on that the machine had no descriptor, process or room for."""
+"""Seconds before restarting an agent loop that failed for lack of file descriptors, processes or space."""
 Part = Callable[[], Coroutine[Any, Any, None]]
 
 SPANS = {
@@ -103,11 +102,11 @@ SPANS = {
     "apply": "network: tables",
     "detach": "network: detach",
 }
-"""Methods of the worker's ports, and the names under which their time is counted."""
+"""Maps methods of the worker's interfaces to the names of their timing spans."""
 
 
 class Agent:
-    """One node's agent over its parts."""
+    """Wires together and runs the components of a node's agent."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
@@ -122,9 +121,9 @@ class Agent:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._outbox = Outbox()
         self._other_port = asyncio.Event()
-        """Set when the networks between nodes are to have another port."""
+        """Set when the cluster's data path port has changed."""
         self._other_managers = asyncio.Event()
-        """Set when containers are to be kept from others' ports."""
+        """Set when the rules that block containers from the managers' ports must be updated."""
         self._other_managers.set()
         self._runtime = Conmon(
             self._paths, runtime=config.runtime, driver=config.cgroup_driver, clock=self._clock
@@ -250,7 +249,7 @@ class Agent:
         return session
 
     def _data_path(self) -> tuple[str, int]:
-        """Where the other nodes reach this one."""
+        """Return the address and port at which other nodes send overlay traffic to this node."""
         return self._config.data_path_addr, self._config.data_path_port
 
     def _tls(self) -> TLS:
@@ -270,7 +269,7 @@ class Agent:
             self._other_port.set()
 
     async def _follow_managers(self) -> None:
-        """Keep containers from the managers' ports, whoever is one."""
+        """Block containers from the managers' ports, and update the rules when the managers change."""
         while True:
             await self._other_managers.wait()
             self._other_managers.clear()
@@ -293,14 +292,14 @@ class Agent:
                 address_change.begin_anew(self._config)
 
     async def _follow_port(self) -> None:
-        """Have networks on the cluster's port, should that change."""
+        """Move the overlay networks to the cluster's data path port whenever it changes."""
         while True:
             await self._other_port.wait()
             self._other_port.clear()
             await self._network.use_port(self._config.data_path_port)
 
     def _described(self) -> NodeDescription:
-        """The machine, and the certificate that is in use now."""
+        """Return the node's current description, including its certificate, subnets and volumes."""
         return replace(
             with_trust(self._description, self._config),
             wireguard_key=self._network.wireguard_key,
@@ -312,8 +311,8 @@ class Agent:
         )
 
     def _keep(self, **changes: Any) -> None:
-        """Settings that have changed while the agent runs. (`Any`: each has a type of its own.) Where the file of the
-        settings is damaged, those that the agent runs by take its place."""
+        """Persist settings that changed at run time (`Any` because their types differ). If the settings file is
+        damaged, it is replaced with the agent's current settings."""
         try:
             self._config = nodeconfig.update(self._config.state, **changes)
         except (Fatal, OSError) as error:
@@ -327,7 +326,7 @@ class Agent:
             self._other_managers.set()
 
     def _manager_addresses(self) -> tuple[str, str]:
-        """Of this node's manager: where machines join, and of its API."""
+        """Return the join and API addresses of this node's manager; both are "" on a worker."""
         config = self._config
         return (config.join_address, config.api_address) if config.role == "manager" else ("", "")
 
@@ -339,7 +338,8 @@ class Agent:
             self._config.session_file.unlink(missing_ok=True)
 
     def _note_trouble(self, reason: PyswarmError) -> None:
-        """A certificate that has ended is told as such: to the managers the node is nobody then, and they hang up."""
+        """Record why no manager accepted this node. An expired certificate is detected here, because the managers just
+        close the connection in that case."""
         late = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
         if late >= 0:
             ended = f"this node's certificate ended {human.duration(late).lower()} ago"
@@ -414,7 +414,8 @@ class Agent:
             self._runtime.close()
 
     async def _sweep_trash(self) -> None:
-        """Keep the trash within its limits. This runs more often than image collection, so the trash goes first."""
+        """Keep the trash within its limits. This runs more often than image collection, so space is freed from the
+        trash first."""
         while True:
             await asyncio.sleep(in_step(TRASH_PERIOD))
             if not self._storage.trash.empty:
@@ -424,7 +425,7 @@ class Agent:
                     log.warning("cannot clean up the volume trash: %s", error)
 
     async def _collect_images(self) -> None:
-        """Make room on a disk that fills up."""
+        """Periodically remove unused images if the disk is nearly full."""
         while True:
             await asyncio.sleep(COLLECT_PERIOD)
             try:
@@ -436,7 +437,7 @@ class Agent:
                 log.warning("cannot make room on the disk: %s", error)
 
     async def _renew_wireguard_key(self, session: Session) -> None:
-        """Report a new WireGuard key to the managers, and that WireGuard was installed or removed."""
+        """Renew the WireGuard key when it is due, and report a new key or that WireGuard was installed or removed."""
         while True:
             await asyncio.sleep(WIREGUARD_PERIOD)
             if await self._network.renew_wireguard_key(self._clock.now(), WIREGUARD_KEY_LIFETIME):
@@ -466,7 +467,7 @@ class Agent:
                     session.update_description()
 
     async def _follow_health(self, session: Session) -> None:
-        """Report findings about this machine when they appear or go away."""
+        """Report this machine's health findings when they appear or go away."""
         while True:
             await asyncio.sleep(in_step(HEALTH_PERIOD))
             with contextlib.suppress(OSError):  # out of processes or files: the next check comes soon
@@ -479,7 +480,7 @@ class Agent:
                 session.update_description()
 
     async def _rotate_logs(self) -> None:
-        """And send on what is to go elsewhere."""
+        """Periodically rotate container logs, start log forwarding, and refresh mounts of the Engine API socket."""
         async with asyncio.TaskGroup() as group:
             while True:
                 tasks = self._worker.tasks()
@@ -492,7 +493,7 @@ class Agent:
                 await asyncio.sleep(ROTATE_PERIOD if tasks else in_step(IDLE_PERIOD))
 
     async def leave(self, *, purge: bool) -> None:
-        """Take down every container and all that belongs to it; with `purge`, volumes and images too."""
+        """Remove every container and its resources. With `purge`, also remove volumes and images."""
         async with self._worker:
             await self._worker.remove_all()
         self._fence.disarm()
@@ -505,7 +506,7 @@ class Agent:
 
 
 async def lasting(part: Part) -> None:
-    """Go on with a part of the agent's work when the machine had no more of something that it needed."""
+    """Run an agent loop, and restart it whenever it fails because the machine ran out of a resource."""
     while True:
         try:
             return await run_isolated(part())

@@ -1,9 +1,8 @@
-"""The agent's side of the managers: register, beat, take assignments, report, answer demands.
+"""The agent's session with a manager: registration, heartbeats, assignments, status reports and stream requests.
 
-A session is one TaskGroup over one connection; when any part of it fails, the whole is given up and begun
-again with a manager that answers, after a back-off of 100 ms to 8 s. Containers do not notice: the worker
-keeps what it was assigned and what there is to report for as long as the managers are away.
-"""
+A session is one TaskGroup on one connection. If any part fails, the whole session ends, and a new one starts with any
+reachable manager after a backoff of 100 ms to 8 s. Containers are not affected: the worker keeps its assignments and
+pending reports while the managers are unreachable."""
 
 from __future__ import annotations
 
@@ -53,29 +52,29 @@ log = logging.getLogger(__name__)
 
 BACKOFF_MIN, BACKOFF_MAX = 0.1, 8.0
 LASTED = 1.0
-"""Seconds of a session, after which its end begins the search for the leader anew. Shorter ones get a back-off."""
+"""If a session lasted this many seconds, its end restarts the leader search. Shorter ones get a backoff."""
 STATUS_BATCH = 0.005
-"""Seconds that a status report waits for others to travel with."""
+"""Seconds that a status report waits to be batched with others."""
 PASSING_BATCH = 0.1
-"""The same for states on the way to RUNNING, which people see and nobody acts on: most tasks are past them by then,
-and their start is one report, one write to the store and one change of everybody's tables."""
+"""The batching delay for states before RUNNING, which are only displayed. Most tasks are running by then, so a start
+costs one report, one store write and one update of the nodes' network tables."""
 STATS_PERIOD = 5.0
 RPC_TIMEOUT = 5.0
 FAREWELL = 3.0
-"""Seconds for which a machine that shuts down waits for a manager to take note."""
+"""Seconds that a node which is shutting down waits for a manager's acknowledgement."""
 MANAGER_TIMEOUT = 10.0
-"""Seconds for the first answer of a manager before the next one is tried."""
+"""Seconds to wait for a manager's first response before trying the next manager."""
 
 
 class Assignee(Protocol):
-    """What assignments are for: the worker."""
+    """The receiver of assignments. The worker implements it."""
 
     async def apply(self, assignments: Assignments) -> bool:
-        """Returns whether the network's tables are as they were told."""
+        """Apply the assignments, and return whether the network tables were applied successfully."""
         ...
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
-        """The last status of every task that the worker holds."""
+        """Return the latest status of every task that the worker holds."""
         ...
 
     def running_tasks(self) -> Sequence[str]:
@@ -84,19 +83,19 @@ class Assignee(Protocol):
 
 
 class Answerer(Protocol):
-    """Who serves demands: logs, exec, commands."""
+    """Serves the managers' stream requests (`Demand`): logs, exec and node commands."""
 
     def answer(self, demand: Demand, inputs: AsyncIterator[AnswerInput]) -> AsyncIterator[AnswerMessage]: ...
 
 
 class Outbox:
-    """Reports that no manager has confirmed yet: the last status of each task. Bounded by the tasks."""
+    """Status reports that no manager has confirmed yet. Only the latest status of each task is kept."""
 
     def __init__(self) -> None:
         self._pending: dict[str, TaskStatus] = {}
         self._filled = asyncio.Event()
         self._pressing = asyncio.Event()
-        """Set when the managers may have something to do for one of them."""
+        """Set when a pending report may require action from the managers."""
         self._empty = asyncio.Event()
         self._empty.set()
 
@@ -108,7 +107,7 @@ class Outbox:
             self._pressing.set()
 
     async def batch(self) -> tuple[TaskStatusUpdate, ...]:
-        """Wait until there is something, give it a moment to gather, return it all."""
+        """Wait for a report, allow a short time for more to arrive, and return all pending reports."""
         await self._filled.wait()
         await _at_most(PASSING_BATCH, self._pressing.wait())
         await asyncio.sleep(STATUS_BATCH)
@@ -116,7 +115,7 @@ class Outbox:
         return tuple(TaskStatusUpdate(task_id=id, status=status) for id, status in self._pending.items())
 
     def confirm(self, batch: Sequence[TaskStatusUpdate]) -> None:
-        """A manager has committed these; what changed meanwhile stays."""
+        """Drop the reports that a manager has committed. Statuses that changed in the meantime stay pending."""
         for update in batch:
             if self._pending.get(update.task_id) is update.status:
                 del self._pending[update.task_id]
@@ -125,7 +124,7 @@ class Outbox:
             self._empty.set()
 
     async def confirmed(self) -> None:
-        """Wait until the managers know everything."""
+        """Wait until all reports are confirmed."""
         await self._empty.wait()
 
 
@@ -154,10 +153,14 @@ class Session:
         heard: Callable[[], None] = lambda: None,
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
     ) -> None:
-        """`registered` is told the manager of each session when it begins, and "" when it has ended; `refused` why
-        none of the managers could be registered with; `heard` that a manager has answered; `told` the node's own
-        record, and the roots to trust, as they come; `told_port` the UDP port of networks between nodes.
-        `manager_addresses` are those of a manager on this node: where machines join, and of its API."""
+        """The callbacks are:
+
+        `registered`: called with the manager's address when a session starts, and with "" when it ends.
+        `refused`: called with the reason when no manager accepted the registration.
+        `heard`: called whenever a manager responds.
+        `told`: called with this node's record and the roots to trust, as they arrive.
+        `told_port`: called with the UDP port for overlay traffic between nodes.
+        `manager_addresses`: returns the join and API addresses of the manager on this node."""
         self._worker = worker
         self._answerer = answerer
         self._outbox = outbox
@@ -177,23 +180,23 @@ class Session:
         self._refused = refused
         self._heard = heard
         self._current: tuple[Stub, str] | None = None
-        """The connection and the session's id, while there is one."""
+        """The connection and the session id, while a session is open."""
         self._begun: float | None = None
-        """When the manager that was tried last has taken this node (monotonic), if it has."""
+        """Monotonic time at which the last manager tried accepted this node; None if it did not."""
         self._anew = ""
-        """Why a new session was requested, if one was. It begins without a pause."""
+        """The reason for a requested reconnect, or "". A requested session starts without backoff."""
         self._description_changed = asyncio.Event()
         self._ending: asyncio.Event | None = None
-        """Of the session that is on, or being begun: set to end it."""
+        """Set this event to end the session that is open or being opened."""
         self.clock_offset = 0.0
-        """Seconds by which this machine is ahead of the manager, at least; behind it, if negative."""
+        """Lower bound, in seconds, on how far this machine's clock is ahead of the manager's (behind, if negative)."""
         self.said: NodeDescription | None = None
-        """What the manager of the present session was told of this node."""
+        """The node description last reported in the current session."""
         self._going_down = False
         self._warned = asyncio.Event()
-        """Set when a manager knows that the machine goes down."""
+        """Set once a manager knows that the machine is shutting down."""
         self._left = False
-        """Whether the last word was said: there is to be no other session."""
+        """Whether the node has signed off, so that no new session may start."""
         self._period = 1.0
         self._random = random.Random()
 
@@ -227,14 +230,16 @@ class Session:
             backoff = min(backoff * 2, BACKOFF_MAX)
 
     def _known(self) -> list[str]:
-        """The managers to try, in order: those that were told last, and this node's own if it is one. The others may
-        not know of it yet, and the machine may have lost its address for a while."""
+        """Return the manager addresses to try, in order: the last list received, then this node's own manager.
+
+        The own manager is added, also by loopback, because the others may not know it yet and the machine may have lost
+        its address temporarily."""
         _, own = self._manager_addresses()
         ways = [own, f"127.0.0.1:{own.rpartition(':')[2]}"] if own else []
         return [*self._managers, *ways]
 
     async def _connect(self, manager: str) -> None:
-        self._ending = asyncio.Event()  # before anything is said that a change may outdate
+        self._ending = asyncio.Event()  # created first, so that any later change can end this session
         connection = channel(f"ipv4:{manager}", tls=self._tls())
         try:
             stub = Stub(connection, RPC_TIMEOUT)
@@ -290,7 +295,7 @@ class Session:
         return self._current
 
     async def renew(self, csr: str) -> IssueResponse:
-        """A new certificate for this node, of the role that it is to have. Unavailable without a manager."""
+        """Request a new certificate for the role that this node should have. Raises Unavailable without a manager."""
         stub, _ = self._connection()
         return await stub.unary("CA.Renew", RenewRequest(csr=csr))
 
@@ -321,13 +326,13 @@ class Session:
         await _at_most(FAREWELL, self.heartbeat(restarting=True))
 
     async def go_down(self) -> None:
-        """Tell the managers that this machine is shutting down; returns when they know, or do not answer."""
+        """Notify the managers that this machine is shutting down, and wait for their response or a timeout."""
         self._going_down = True
         self.reconnect("this machine is shutting down")
         await _at_most(FAREWELL, self._warned.wait())
 
     async def leave(self) -> None:
-        """Tell the managers what is left to say, and that nothing runs here any more. `run` ends."""
+        """Send the pending reports, notify the managers that nothing runs here any more, and make `run` return."""
         await _at_most(FAREWELL, self._outbox.confirmed())
         self._left = True
         if self._current is not None:
@@ -368,19 +373,19 @@ class Session:
     async def fetch_image(
         self, reference: str, have: Sequence[str] = ()
     ) -> AsyncGenerator[tuple[str, bytes]]:
-        """A copy of an image from a node that has it, as pieces of named files. NotFound when none has it,
+        """Stream an image from another node, as (file name, chunk) pairs. Raises NotFound if no node has it, and
         Unavailable while no manager is connected."""
         stub, session = self._connection()
         request = FetchImageRequest(session_id=session, reference=reference, have=tuple(have))
-        # `stream` is a generator, though it promises less: closed when the reader stops early.
+        # `stream` is typed as an iterator but returns a generator, which must be closed if the reader stops early.
         pieces = cast("AsyncGenerator[ImagePiece]", stub.stream("Dispatcher.FetchImage", request))
         async with aclosing(pieces):
             async for piece in pieces:
                 yield piece.file, piece.data
 
     async def docker_socket(self, pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes]:
-        """A connection to the managers' socket for Docker's clients. PermissionDenied when this node may not have it,
-        Unavailable while no manager is connected."""
+        """Relay one connection to the managers' Engine API socket. Raises PermissionDenied if this node may not use it,
+        and Unavailable while no manager is connected."""
         stub, _ = self._connection()
         requests = (SocketPiece(data=data) async for data in pieces)
         answers = stub.duplex("Dispatcher.DockerSocket", requests)
@@ -394,14 +399,14 @@ class Session:
         raise Unavailable("the manager ended the session")
 
     async def _beat(self, stub: Stub, session: str, *, near: bool) -> None:
-        """Tell the manager of life: in step with what it does itself where that is on this machine (`near`), else at
-        moments that differ from other nodes'."""
+        """Send heartbeats. If the manager is on this machine (`near`), align them with its own timers; otherwise add
+        jitter, so that the nodes do not all send at the same time."""
         while True:
             period = self._period
             await asyncio.sleep(in_step(period) if near else period * self._random.uniform(0.9, 1.0))
             sent = self._clock.now()
             response = await stub.unary("Dispatcher.Heartbeat", HeartbeatRequest(session_id=session))
-            if response.now:  # said at some time between question and answer
+            if response.now:  # the manager read its clock between the request and the response
                 self.clock_offset = min(max(response.now, sent), self._clock.now()) - response.now
             self._period = response.period
             self._heard()
@@ -460,7 +465,7 @@ class Session:
             raise Unavailable("the manager ended the demands")
 
     async def _answer(self, stub: Stub, demand: Demand) -> None:
-        """Serve one demand; its failure is its asker's alone."""
+        """Serve one stream request. A failure affects only that request, not the session."""
         inputs = Inputs()
 
         async def answers() -> AsyncIterator[AnswerMessage]:
@@ -481,8 +486,8 @@ class Session:
 
 
 class Inputs:
-    """What a demand's asker sends, on its way to who answers it: bounded, and closed from either end. After the
-    close what has arrived is still read, and nothing more is taken."""
+    """A bounded queue that carries a stream request's input to its handler. Either side can close it. After that,
+    queued messages can still be read and new ones are dropped."""
 
     def __init__(self, size: int = 64) -> None:
         self._size = size
@@ -491,7 +496,7 @@ class Inputs:
         self._closed = False
 
     async def put(self, message: AnswerInput) -> None:
-        """Waits while the reader is behind; drops the message once this is closed."""
+        """Queue a message, waiting while the queue is full. Drops the message if the queue is closed."""
         while len(self._held) >= self._size and not self._closed:
             await self._changed.wait()
         if not self._closed:
@@ -525,5 +530,5 @@ async def _at_most(seconds: float, event: Awaitable[object]) -> None:
 
 
 def _reason(group: BaseExceptionGroup[PyswarmError]) -> PyswarmError:
-    """The first error: the others follow from it."""
+    """Return the first error of the group; the others are its consequences."""
     return next(error for error in leaves(group) if isinstance(error, PyswarmError))

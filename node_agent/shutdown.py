@@ -1,9 +1,8 @@
-"""The machine goes down, in order: each container is stopped as its service says, and the managers know of it.
+"""Orderly machine shutdown: stops each container as its service specifies, and notifies the managers.
 
-An agent that ends otherwise leaves its containers running. systemd would end them all itself: with SIGTERM whatever
-their stop signal is, and with SIGKILL after a time of its own. So it is asked to wait (see `sd_notify(3)`), and ends
-the agent before it looks at what is left (`node_agent.runtime.cgroups`).
-"""
+In all other cases an exiting agent leaves its containers running. systemd would stop them itself, with SIGTERM
+regardless of their stop signal and with SIGKILL after its own timeout. So the agent asks systemd to wait (see
+`sd_notify(3)`), and systemd stops the agent before the remaining processes (`node_agent.runtime.cgroups`)."""
 
 from __future__ import annotations
 
@@ -19,11 +18,11 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.host.daemons import systemd_runs
 
 _PROMISE = 60
-"""Seconds for which systemd is asked to wait, again and again."""
+"""Seconds by which each of the repeated requests extends systemd's stop timeout."""
 
 
 async def machine_stops() -> bool:
-    """Whether it is the machine that stops, and not the agent alone: as systemd, its init, says."""
+    """Return whether systemd reports that the whole machine is shutting down, not just the agent."""
     if not systemd_runs():
         return False
     asked = await asyncio.to_thread(
@@ -33,7 +32,7 @@ async def machine_stops() -> bool:
 
 
 async def end_containers(worker: Worker, session: Session) -> None:
-    """Have the managers give this node's tasks to others, stop all that runs here, and say that it has ended."""
+    """Ask the managers to reschedule this node's tasks, stop all containers, and report that they have stopped."""
     async with run_concurrently(_have_systemd_wait()):
         await session.go_down()
         await worker.shut_down()

@@ -1,4 +1,4 @@
-"""Answers to the managers' demands: logs of tasks here, exec into them, node commands."""
+"""Handlers for the managers' stream requests (`Demand`): task logs, exec and node commands."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ from pyswarm.logs.batches import batch, merged
 log = logging.getLogger(__name__)
 
 QUEUE = 500
-"""Lines that are held for a slow reader."""
+"""Number of lines buffered for a slow reader."""
 BATCHES = 8
-"""The same for messages of many lines."""
+"""Number of line batches buffered for a slow reader."""
 
 
 class Answers:
@@ -55,9 +55,7 @@ class Answers:
                     yield AnswerMessage(reply=reply)
         except PyswarmError as error:
             yield failure(error)
-        except (
-            Exception
-        ) as error:  # a demand that fails in a way nobody thought of costs its asker, not the node
+        except Exception as error:  # an unexpected error fails only this request, not the agent
             log.exception("a demand failed")
             yield failure(PyswarmError(f"{type(error).__name__}: {error}"))
 
@@ -135,7 +133,7 @@ async def _commands(inputs: AsyncIterator[AnswerInput]) -> AsyncIterator[NodeCom
 async def _interleaved(
     sources: Sequence[AsyncGenerator[LogMessage]], depth: int
 ) -> AsyncIterator[LogMessage]:
-    """Lines of several tasks as they come; `depth` messages are held for a slow reader."""
+    """Yield the lines of several tasks as they arrive, buffering up to `depth` messages for a slow reader."""
     lines: asyncio.Queue[LogMessage | PyswarmError | None] = asyncio.Queue(depth)
 
     async def pump(source: AsyncGenerator[LogMessage]) -> None:

@@ -1,7 +1,6 @@
-"""The tables that the managers tell this node: of its networks, and of the ports on the routing mesh.
+"""This node's copy of the network tables and the routing mesh's port table, as sent by the managers.
 
-Pure: a complete set replaces everything, a delta changes the members, services and ports that it names.
-"""
+No I/O. A complete set replaces everything; a delta changes only the members, services and ports that it names."""
 
 from __future__ import annotations
 
@@ -24,15 +23,15 @@ T = TypeVar("T")
 
 
 class Tables:
-    """What the node was told last, whole."""
+    """The complete current tables."""
 
     def __init__(self) -> None:
         self.networks: dict[str, NetworkTable] = {}
         self.ingress: tuple[IngressPort, ...] = ()
 
     def take(self, told: Assignments) -> None:
-        """Agree with the managers. Unavailable when a change comes to a table that this node does not have:
-        the stream is then to be opened again, which begins with the complete set."""
+        """Apply a complete set or a delta. Raises Unavailable if a delta refers to an unknown table; the caller must
+        then reopen the stream, which starts with the complete set."""
         if told.complete:
             self.networks.clear()
             self.ingress = ()
@@ -52,8 +51,8 @@ class Tables:
             self.ingress = changed_ingress(self.ingress, told.ingress_changes)
 
     def reached_from(self, task: Task, *, besides: str) -> bool:
-        """Whether nodes other than `besides` (an id) may be sending to the task: over one of its networks, or
-        through the routing mesh."""
+        """Return whether nodes other than `besides` (a node id) may be sending traffic to the task, over one of its
+        networks or through the routing mesh."""
         attached = {attachment.network_id for attachment in task.networks}
         members = any(
             member.node_id != besides
@@ -71,7 +70,7 @@ class Tables:
 
 
 def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
-    """The table with the change: members by task id, services by name, as the managers sort them."""
+    """Return the table with the change applied, in the managers' order: members by task id, services by name."""
     members = {member.task_id: member for member in table.members}
     update(members, {member.task_id: member for member in change.members}, change.removed_members)
     services = {entry.service_id: entry for entry in table.services}
@@ -86,7 +85,7 @@ def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
 
 
 def update(known: dict[str, T], news: Mapping[str, T], removed: Iterable[str]) -> None:
-    """Apply a delta to what is known by id."""
+    """Apply a delta to a dictionary keyed by id."""
     known.update(news)
     for id in removed:
         known.pop(id, None)
@@ -95,7 +94,7 @@ def update(known: dict[str, T], news: Mapping[str, T], removed: Iterable[str]) -
 def changed_ingress(
     ports: Iterable[IngressPort], changes: Iterable[IngressChange]
 ) -> tuple[IngressPort, ...]:
-    """The table of ports with other ones for the services that the changes name."""
+    """Return the port table with the ports of the changed services replaced."""
     news = {change.service_id: change.ports for change in changes}
     kept = [port for port in ports if port.service_id not in news]
     return tuple(sorted((*kept, *(port for own in news.values() for port in own)), key=ingress_order))

@@ -1,9 +1,8 @@
-"""The agent's worker: what is assigned to this node, with one supervisor per task.
+"""The agent's worker: holds the tasks assigned to this node, with one supervisor per task.
 
-The managers say what is to be here (`apply`), the worker makes it so through its ports and reports what
-became of it. It needs no manager to go on: what it was told last is on the tmpfs, so that an agent that was
-killed takes its containers over, running ones without a restart, ended ones with their exit code.
-"""
+The managers send the desired state (`apply`). The worker implements it through `node_agent.interfaces` and reports task
+statuses. It keeps working without a manager: the last assignments are saved on the tmpfs, so a restarted agent adopts
+running containers without restarting them, and exited ones with their exit codes."""
 
 from __future__ import annotations
 
@@ -29,14 +28,14 @@ from pyswarm.specs import Hook
 
 _log = logging.getLogger(__name__)
 CONNECT_TIMEOUT = 10.0
-"""Seconds that a container which runs has to come onto another network."""
+"""Seconds allowed for connecting a running container to another network."""
 REMOVAL_TIMEOUT = 10.0
-"""Seconds that a task may be here after the managers have removed it: its end was reported before."""
+"""Seconds to wait for the cleanup of a task that the managers removed. Its exit was reported earlier."""
 
 
 class Worker:
-    """Everything assigned to this node. Use as `async with worker:`; leaving the block ends the supervisors
-    and leaves the containers running."""
+    """Runs the tasks assigned to this node. Use as `async with worker:`; leaving the block cancels the supervisors and
+    leaves the containers running."""
 
     def __init__(
         self,
@@ -52,8 +51,8 @@ class Worker:
         options: WorkerOptions | None = None,
         managers: ManagerLink | None = None,
     ) -> None:
-        """`report` is called, without blocking, with each change of a task's status; `statuses` has them
-        all for a new session."""
+        """`report` is called on each change of a task's status and must not block. `statuses` returns all statuses for
+        a new session."""
         self._paths = paths
         self._runtime = runtime
         self._images = images
@@ -80,22 +79,22 @@ class Worker:
         self._supervisors: dict[str, Supervisor] = {}
         """By task id."""
         self._leftovers: set[str] = set()
-        """Task ids that the ports knew at the start: what is unknown now may be older than this agent."""
+        """Ids of tasks that had a container or namespace at startup. A task without a record may predate this agent."""
         self._images_in_use: tuple[str, ...] | None = None
-        """As it was at the last release; None before the first, when a former agent's may be mounted."""
+        """The images in use at the last release. None before the first, when a previous agent's may be mounted."""
         self._going_down = False
         self._unsaved = asyncio.Event()
         self._told = asyncio.Event()
-        """Set, and replaced, when the managers have said something new."""
+        """Set, and then replaced, after each pass that updates the containers' networks."""
         self._left = asyncio.Event()
-        """Set, and replaced, when nothing is left here of a task."""
+        """Set, and then replaced, whenever a task has been removed completely."""
         self._group = asyncio.TaskGroup()
         self._running: set[asyncio.Task[None]] = set()
 
     # ------------------------------------------------------------------------------------ for the session
 
     async def __aenter__(self) -> Worker:
-        """Take over what the former agent left."""
+        """Adopt the containers and networks that the previous agent left."""
         await self._group.__aenter__()
         try:
             await self._network.start()
@@ -108,14 +107,14 @@ class Worker:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        """End the supervisors; containers go on."""
+        """Cancel the supervisors. The containers keep running."""
         for task in list(self._running):
             task.cancel()
         await self._group.__aexit__(None, None, None)
 
     def statuses(self) -> Sequence[TaskStatusUpdate]:
-        """The present status of every task here, by id: a new session starts with them. An end that is not
-        cleared away yet comes later, as a report."""
+        """Return the current status of every task, sorted by id, for the start of a new session. A terminal status
+        whose cleanup is unfinished is left out and reported later."""
         return [
             TaskStatusUpdate(task_id=supervisor.id, status=supervisor.status)
             for _, supervisor in sorted(self._supervisors.items())
@@ -128,29 +127,30 @@ class Worker:
         return sorted(id for id, supervisor in self._supervisors.items() if supervisor.running)
 
     def started(self, task_id: str) -> Supervisor:
-        """Of a task whose container has a process. Raises NotFound for a task that does not run here."""
+        """Return the supervisor of a task whose container is running. Raises NotFound for any other task."""
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or supervisor.container != "started" or not supervisor.status.pid:
             raise NotFound(f"task {task_id} does not run on this node")
         return supervisor
 
     def outcomes(self, task_id: str) -> tuple[int, int]:
-        """Health checks of a task here, and how many of them failed."""
+        """Return the number of health checks run for a task, and how many of them failed."""
         supervisor = self._supervisors.get(task_id)
         well, failed = supervisor.health.outcomes if supervisor is not None else (0, 0)
         return well + failed, failed
 
     def tasks(self) -> Mapping[str, Task]:
-        """The assigned tasks with their present status, by id."""
+        """Return the assigned tasks with their current status, by id."""
         return {
             key: replace(supervisor.task, status=supervisor.status)
             for key, supervisor in sorted(self._supervisors.items())
         }
 
     async def apply(self, assignments: Assignments) -> bool:
-        """Make what is here agree with the managers' wish: the complete set, or a delta. Returns when the
-        supervisors know, who work on by themselves, and the network's tables are in place: or else False. One
-        call at a time, in the order of the stream."""
+        """Apply a complete set of assignments or a delta, and return whether the network tables were applied.
+
+        Returns once the supervisors are notified; they continue in the background. Calls must be made one at a time, in
+        stream order."""
         for task_id in assignments.released:
             if (supervisor := self._supervisors.get(task_id)) is not None:
                 supervisor.released.set()
@@ -178,11 +178,11 @@ class Worker:
         return applied
 
     def say_how_to_stop(self, task_id: str, how: Stopping) -> None:
-        """For when the managers tell a task to stop. Raises NotFound for one that does not run here."""
+        """Set the signal and grace period for the task's next stop. Raises NotFound if the task is not running here."""
         self.started(task_id).how_to_stop = how
 
     def end(self, task_id: str, grace: float) -> None:
-        """Stop a task that the managers will want elsewhere; its process has so many seconds at most."""
+        """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
         supervisor = self._supervisors[task_id]
         if supervisor.desired < TaskState.SHUTDOWN:
             _log.warning("stopping task %s: no manager was heard of for too long", task_id)
@@ -192,37 +192,36 @@ class Worker:
             self._notice(supervisor)
 
     def volumes(self) -> Collection[Volume]:
-        """Those that tasks here have, as the managers told them."""
+        """Return the volumes of this node's tasks, as sent by the managers."""
         return self._dependencies.volumes.values()
 
     async def restart(self, task_id: str, how: Stopping = AS_IT_SAYS) -> None:
-        """Start a task's process anew, see `Supervisor.restart`. Raises NotFound for a task that does not run here."""
+        """Restart a task's process; see `Supervisor.restart`. Raises NotFound if the task is not running here."""
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or not supervisor.running:
             raise NotFound(f"task {task_id} does not run on this node")
         await supervisor.restart(how)
 
     async def pause(self, task_id: str, paused: bool) -> None:
-        """Freeze a task's processes or let them go on, see `Supervisor.pause`. Raises NotFound for a task that does not
-        run here."""
+        """Pause or unpause a task; see `Supervisor.pause`. Raises NotFound if the task is not running here."""
         await self.started(task_id).pause(paused)
 
     async def thaw(self, task_id: str) -> None:
-        """Let a task's processes go on that a former agent froze. Raises NotFound for a task that does not run here."""
+        """Resume a task that a previous agent froze. Raises NotFound if the task is not running here."""
         await self.started(task_id).thaw()
 
     async def hook(self, task_id: str, hook: Hook, where: str) -> str:
-        """Run a command in a task's container, see `Supervisor.hook`. Raises NotFound for a task that does not run
+        """Run a command in a task's container; see `Supervisor.hook`. Raises NotFound if the task is not running
         here."""
         return await self.started(task_id).hook(hook, where)
 
     async def limit(self, container: Task) -> None:
-        """Give a container made by hand the limits that its spec has now, if it runs. Raises Invalid."""
+        """Apply a standalone container's current resource limits, if it is running. Raises Invalid."""
         if task := self.run_of(container.layer):
             await self._supervisors[task].limit(container.spec.resources)
 
     async def shut_down(self) -> None:
-        """Stop every container as its service says, since the machine goes down. Nothing new starts any more."""
+        """Stop every container as its service specifies, for a machine shutdown. No task starts afterwards."""
         self._going_down = True
         for supervisor in self._supervisors.values():
             supervisor.desired = max(supervisor.desired, TaskState.SHUTDOWN)
@@ -231,14 +230,14 @@ class Worker:
         await asyncio.gather(*running, return_exceptions=True)
 
     def run_of(self, container: str) -> str:
-        """The task that runs in a container made by hand; "" if none does."""
+        """Return the id of the task running in a standalone container, or "" if there is none."""
         return next((id for id, each in self._runs(container) if each.container == "started"), "")
 
     def _runs(self, container: str) -> list[tuple[str, Supervisor]]:
         return [(id, each) for id, each in self._supervisors.items() if each.task.layer == container]
 
     async def remove_all(self) -> None:
-        """Stop and forget every task and the network: the node leaves its cluster."""
+        """Stop and remove every task and the network, because the node is leaving its cluster."""
         for supervisor in list(self._supervisors.values()):
             self._unassign(supervisor)
             self._notice(supervisor)
@@ -251,7 +250,7 @@ class Worker:
     # ------------------------------------------------------------------------------------ assignments
 
     async def _reconnect(self) -> None:
-        """Have the containers follow that were connected to other networks while they run."""
+        """Update the interfaces of running standalone containers whose networks have changed."""
         for id, supervisor in self._supervisors.items():
             networks = frozenset(each.network_id for each in supervisor.task.networks)
             if supervisor.task.layer and supervisor.running and networks != supervisor.connected:
@@ -260,8 +259,8 @@ class Worker:
         self._told = asyncio.Event()
 
     async def connected(self, container: str, networks: Collection[str]) -> None:
-        """Returns when a container made by hand, if it runs, is on these networks and no others. Raises Unavailable
-        if it does not come to that."""
+        """Wait until a standalone container, if running, is on exactly these networks. Raises Unavailable on
+        timeout."""
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
                 while (task := self.run_of(container)) and self._supervisors[task].connected != frozenset(
@@ -278,8 +277,8 @@ class Worker:
         self._unsaved.set()
 
     def _assign(self, task: Task) -> None:
-        """Take in a task. A new one is started by `apply` once the network knows it, or by the next `apply`
-        if this one is broken off."""
+        """Add or update a task. `apply` starts a new task after updating the network; if that call is interrupted, the
+        next one does."""
         supervisor = self._supervisors.get(task.id)
         if supervisor is None:
             self._supervisors[task.id] = self._new(task)
@@ -291,7 +290,7 @@ class Worker:
         supervisor.task = task
 
     def _new(self, task: Task) -> Supervisor:
-        """For a task that this agent has no record of: new, or older than a reboot."""
+        """Create a supervisor for a task that this agent has no record of: a new task, or one from before a reboot."""
         known = self._records.status_on_disk(task.id)
         status = lifecycle.started_before(task.status, known)
         container: lifecycle.Container = "absent"
@@ -313,7 +312,7 @@ class Worker:
         supervisor.desired = TaskState.REMOVE
 
     def _notice(self, supervisor: Supervisor) -> None:
-        """Tell it that what is wanted may have changed."""
+        """Notify a supervisor that its desired state may have changed."""
         supervisor.notice()
         if supervisor.removed and (supervisor.walk is None or supervisor.walk.done()):
             self._start(supervisor)
@@ -322,9 +321,9 @@ class Worker:
         supervisor.walk = self._spawn(self._supervise(supervisor), f"task {supervisor.id}")
 
     async def _supervise(self, supervisor: Supervisor) -> None:
-        """To the task's end, and forget it once it is no longer assigned."""
+        """Run the supervisor until the task ends, and remove the task if it is no longer assigned."""
         await supervisor.run()
-        self._images_in_use = None  # its image may have come and gone between two looks at what is in use
+        self._images_in_use = None  # Its image may have been mounted and become unused between two checks.
         if supervisor.removed:
             await self._forget(supervisor)
 
@@ -364,7 +363,7 @@ class Worker:
         self._leftovers.clear()
 
     def _owner(self, mode: str) -> Supervisor:
-        """See `Dependencies.owner`."""
+        """Return the supervisor of the task whose namespace `mode` refers to. See `Dependencies.owner`."""
         kind, _, name = mode.partition(":")
         for _, supervisor in sorted(self._supervisors.items()):
             task = supervisor.task
@@ -398,7 +397,7 @@ class Worker:
 
     async def _adopted(self, remembered: Remembered, exists: bool) -> Supervisor:
         status = remembered.status
-        self._paths.restarting(remembered.task.id).unlink(missing_ok=True)  # of an agent that was killed
+        self._paths.restarting(remembered.task.id).unlink(missing_ok=True)  # left by an agent that was killed
         container: lifecycle.Container = "absent"
         if exists:
             container = "started" if status.started_at else "present"
@@ -419,8 +418,7 @@ class Worker:
         )
 
     async def removal(self, owners: Collection[str]) -> None:
-        """Returns when nothing is left here of tasks, or containers made by hand, that the managers have removed; after
-        REMOVAL_TIMEOUT anyway."""
+        """Wait, for at most REMOVAL_TIMEOUT, until these removed tasks or standalone containers are cleaned up."""
         with suppress(TimeoutError):
             async with asyncio.timeout(REMOVAL_TIMEOUT):
                 while any(
@@ -458,7 +456,7 @@ class Worker:
             _log.exception("the network could not be compared with what it should be")
 
     async def release_images(self) -> None:
-        """Let go of the images that no task here uses, now."""
+        """Unmount the images that no task here uses, immediately."""
         self._images_in_use = None
         await self._release_images()
 
@@ -474,7 +472,7 @@ class Worker:
             _log.exception("unused images could not be unmounted")
 
     async def _save_loop(self) -> None:
-        """Keep the tables for a successor; at most twice a second, since they may be large."""
+        """Save the assignments for the next agent, at most twice a second because they may be large."""
         while True:
             await self._unsaved.wait()
             self._unsaved.clear()

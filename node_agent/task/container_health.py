@@ -1,4 +1,4 @@
-"""A container's health: probes of it for as long as it runs."""
+"""Runs a container's health checks for as long as the container runs."""
 
 from __future__ import annotations
 
@@ -18,28 +18,28 @@ from pyswarm.objects import Reason, TaskStatus
 
 _log = logging.getLogger(__name__)
 PROBES = 5
-"""Checks of a container's health that are remembered, as by docker."""
+"""Number of health check results kept, as in Docker."""
 
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """One check of a container's health, in Unix time."""
+    """The result of one health check. Times are Unix times."""
 
     began: float
     ended: float
     code: int
     output: str
     streak: int
-    """Failures in a row until then."""
+    """Number of consecutive failures up to and including this check."""
 
 
 class ContainerHealth:
     def __init__(self, runtime: RuntimePort, clock: Clock, task_id: str) -> None:
         self._runtime, self._clock, self._task_id = runtime, clock, task_id
         self.probes: deque[Probe] = deque(maxlen=PROBES)
-        """The last checks."""
+        """The most recent checks."""
         self.outcomes = [0, 0]
-        """Checks that succeeded, and that failed."""
+        """Number of successful checks and number of failed checks."""
 
     async def until_unhealthy(
         self,
@@ -61,7 +61,8 @@ class ContainerHealth:
             began = self._clock.monotonic()
             try:
                 code, output = await self._run(policy)
-            except OSError as error:  # the agent's own want says nothing of the container's health
+            # The agent ran out of a resource, which does not mean that the container is unhealthy.
+            except OSError as error:
                 _log.warning("task %s: its health cannot be asked for: %s", self._task_id, error)
                 health = replace(health, last_at=self._clock.monotonic())
                 continue
@@ -75,7 +76,7 @@ class ContainerHealth:
         return lifecycle.unhealthy_error(health)
 
     def _so_far(self, status: TaskStatus) -> Health:
-        """Where probing goes on, in monotonic time: a step of the machine's clock must not delay a probe."""
+        """Return the health state to resume from. It uses monotonic time, so a clock change cannot delay a probe."""
         now = self._clock.monotonic()
         age = max(0.0, self._clock.now() - status.started_at) if status.started_at else 0.0
         return replace(

@@ -1,4 +1,4 @@
-"""What people ask of a container here: to pause, its figures, its processes, and what it has changed."""
+"""User operations on this node's containers: pause, stats, top, commit, diff and others."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from pyswarm.errors import Conflict, Invalid, MissingProgram, NotFound
 from pyswarm.transport.message import own_fields
 
 MODIFIED, ADDED, DELETED = 0, 1, 2
-"""docker's kinds of changes."""
+"""Docker's kinds of file system changes."""
 _TOO_LONG = "Health check exceeded timeout"
-"""What is said of a check that was given up: docker has the exit code -1 for it."""
+"""The output of a check that timed out. Docker reports exit code -1 for it."""
 _OPAQUE = "trusted.overlay.opaque"
 
 
@@ -40,16 +40,16 @@ class Containers:
         self._images = images
 
     async def pause(self, task: str, paused: bool) -> None:
-        """Freeze the processes, or let them go on. Raises NotFound, Conflict."""
+        """Pause or unpause the container. Raises NotFound or Conflict."""
         await self._worker.pause(task, paused)
 
     def resize(self, task: str, rows: int, cols: int) -> None:
-        """Give the container's terminal a size. Raises NotFound."""
+        """Resize the container's terminal. Raises NotFound."""
         if self._worker.started(task).task.spec.container.tty:
             self._runtime.resize(task, rows, cols)
 
     async def update(self, asked: Target) -> None:
-        """Have a container made by hand keep to the limits of its spec from now on. Raises Invalid."""
+        """Apply the resource limits in a standalone container's spec. Raises Invalid."""
         if asked.container is None:
             raise Invalid("the limits of a service's container are its service's")
         await self._worker.limit(asked.container)
@@ -63,7 +63,7 @@ class Containers:
         await self._worker.removal(owners)
 
     async def stats(self, task: str) -> Mapping[str, Any]:
-        """The container's use of the machine right now, as `ContainerStats`."""
+        """Return the container's current resource usage, as the fields of `ContainerStats`."""
         found = await self._runtime.stats(task)
         return {each.name: getattr(found, each.name) for each in own_fields(found)}
 
@@ -76,7 +76,7 @@ class Containers:
         return ""
 
     def health(self, task: str) -> Mapping[str, Any]:
-        """docker's `FailingStreak` and `Log` of the checks so far."""
+        """Return Docker's `FailingStreak` and `Log` fields for the health checks so far."""
         probes = self._worker.started(task).health.probes
         log = [
             {
@@ -90,7 +90,7 @@ class Containers:
         return {"FailingStreak": probes[-1].streak if probes else 0, "Log": log}
 
     async def top(self, task: str, arguments: str) -> Mapping[str, Any]:
-        """The processes as the machine's `ps` shows them with these arguments: `titles` and `rows`."""
+        """Return the container's processes as `titles` and `rows`, from the host's `ps` run with these arguments."""
         self._worker.started(task)
         program = shutil.which("ps")
         if program is None:
@@ -109,7 +109,7 @@ class Containers:
         return table(output.decode(errors="replace"), self._runtime.processes(task))
 
     async def commit(self, asked: Target, image: node_commands.Commit) -> str:
-        """Make an image of the container as it is, which is frozen meanwhile if `pause` says so. The id."""
+        """Create an image from the container and return its id. With `pause`, the container is paused meanwhile."""
         async with self._reach.files(asked) as place:
             made = Commit(
                 upper=place.upper,
@@ -125,7 +125,7 @@ class Containers:
 
     @asynccontextmanager
     async def _still(self, task: str) -> AsyncGenerator[None]:
-        """Freeze a task for the time of the block; one that is paused already stays so."""
+        """Pause a task for the duration of the block. A task that was already paused stays paused."""
         frozen = bool(task)
         try:
             if task:
@@ -140,7 +140,7 @@ class Containers:
                     await self._worker.pause(task, False)
 
     async def changes(self, asked: Target) -> Sequence[Mapping[str, Any]]:
-        """What differs from the image, as docker's `Path` and `Kind`, without what is mounted."""
+        """Return the paths that differ from the image, as Docker's `Path` and `Kind`. Mounts are left out."""
         async with self._reach.files(asked) as place:
             image = await self._images.ensure(f"sha256:{place.image_id}", "never", "")
             lower = await self._images.mount(image)
@@ -149,7 +149,7 @@ class Containers:
 
 
 def table(output: str, pids: Collection[int]) -> Mapping[str, Any]:
-    """Those rows of ps's output that are about the processes. Raises Invalid for one without their ids."""
+    """Return the titles of ps's output and the rows for `pids`. Raises Invalid if it has no PID column."""
     lines = output.splitlines()
     titles = lines[0].split() if lines else []
     if "PID" not in titles:
@@ -160,12 +160,12 @@ def table(output: str, pids: Collection[int]) -> Mapping[str, Any]:
 
 
 def differences(upper: Path, lower: Path, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
-    """The paths in the upper directory of an overlay and what became of them, each directory before what is in it."""
+    """Yield each changed path in an overlay's upper directory with its kind of change, parents before children."""
     yield from _below(upper, lower, "/", mounted)
 
 
 def _below(upper: Path, lower: Path | None, path: str, mounted: Collection[str]) -> Iterator[tuple[str, int]]:
-    """`lower` is the image's directory in that place, None where it has none."""
+    """Yield the changes below a directory. `lower` is the same directory in the image, or None if it has none."""
     names = {each.name for each in upper.iterdir()}
     hidden = {each.name for each in lower.iterdir()} - names if lower and _opaque(upper) else set[str]()
     for name in sorted(names | hidden):
@@ -185,16 +185,17 @@ def _entry(upper: Path, lower: Path | None, path: str, mounted: Collection[str])
     if not stat.S_ISDIR(found.st_mode):
         yield path, kind
         return
-    # A link of the image leads anywhere on this machine.
+    # Do not follow the image's symlinks: they can point anywhere on this machine.
     inner = lower if lower and lower.is_dir() and not lower.is_symlink() else None
     inside = list(_below(upper, inner, f"{path}/", mounted))
-    if inside or not any(each.startswith(f"{path}/") for each in mounted):  # else it was made to mount there
+    # Otherwise the directory was created only to hold a mount point.
+    if inside or not any(each.startswith(f"{path}/") for each in mounted):
         yield path, kind
         yield from inside
 
 
 def _opaque(path: Path) -> bool:
-    """Whether nothing of the image's directory shows through."""
+    """Return whether the directory is opaque, which hides the image's directory at the same path."""
     try:
         return os.getxattr(path, _OPAQUE, follow_symlinks=False) == b"y"
     except OSError:

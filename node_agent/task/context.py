@@ -1,4 +1,4 @@
-"""What the supervisors of a node share: its parts, and what the managers told it."""
+"""State shared by a node's task supervisors: the agent's components and the data sent by the managers."""
 
 from __future__ import annotations
 
@@ -30,40 +30,39 @@ class RunningTask(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkerOptions:
-    """Knobs of a worker; times in seconds."""
+    """A worker's tuning options. Times are in seconds."""
 
     parallel_starts: int = 0
-    """Containers being prepared or started at the same time; 0 is twice the number of cores."""
+    """How many containers may be prepared or started at the same time; 0 means twice the number of cores."""
     drain_delay: float = 1.0
-    """Most that passes between a task's removal from the load balancers and its stop signal, when other nodes
-    send to it: until their tables agree, and its clients have their answers. On a single node nothing lags,
-    and there is no delay."""
+    """Maximum delay between a task's removal from the load balancers and its stop signal. It lets other nodes update
+    their tables and clients receive their responses. There is no delay if no other node sends to the task."""
     lookup_time: float = 0.1
-    """Seconds from a client's look at DNS to its connection, for those that had looked before the task left."""
+    """Time allowed for a client that resolved the task's address just before its removal to connect."""
     resync_interval: float = 60.0
-    """How often the kernel's tables are compared with what the managers said, and unused images let go."""
+    """Interval for correcting drift in the kernel's network tables and for unmounting unused images."""
     attach_timeout: float = 60.0
-    """Seconds that a container made for a client (`attach_first`) waits for it."""
+    """How long a container with `attach_first` waits for its client to attach."""
     lack_pause: float = 1.0
-    """Seconds until a step is taken again for which the machine had no descriptor, process or room left."""
+    """Delay before retrying a step that failed for lack of file descriptors, processes or space."""
     hook_timeout: float = 300.0
-    """Most that one lifecycle hook may take."""
+    """Time limit for one lifecycle hook."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dependencies:
-    """What the managers told the node for all of its tasks; the worker keeps it up to date."""
+    """The secrets, configs, volumes and network tables for all of the node's tasks. The worker keeps them current."""
 
     owner: Callable[[str], RunningTask]
-    """Of the running task here that `service:NAME` or `container:ID` means, in a mode that shares its namespaces.
-    Raises Invalid."""
+    """Returns the running local task that a namespace mode (`service:NAME` or `container:ID`) refers to. Raises
+    Invalid."""
     secrets: dict[str, Secret] = field(default_factory=dict[str, Secret])
     configs: dict[str, Config] = field(default_factory=dict[str, Config])
     volumes: dict[str, Volume] = field(default_factory=dict[str, Volume])
     tables: Tables = field(default_factory=Tables)
 
     def take(self, told: Assignments) -> None:
-        """A complete set replaces everything, a delta changes what it names."""
+        """Apply assignments: a complete set replaces everything, and a delta changes only the objects that it names."""
         self.tables.take(told)
         if told.complete:
             for known in (self.secrets, self.configs, self.volumes):
@@ -73,7 +72,7 @@ class Dependencies:
         update(self.volumes, {each.id: each for each in told.volumes}, told.removed_volumes)
 
     def whole(self) -> Assignments:
-        """As a complete set, without tasks."""
+        """Return the dependencies as a complete set of assignments, without tasks."""
         return Assignments(
             secrets=tuple(self.secrets.values()),
             configs=tuple(self.configs.values()),
@@ -85,7 +84,7 @@ class Dependencies:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeContext:
-    """What the supervisors of a node share."""
+    """The components and state that all supervisors of a node share."""
 
     paths: Paths
     node: Node
@@ -95,11 +94,11 @@ class NodeContext:
     network: NetworkPort
     clock: Clock
     report: Callable[[TaskStatusUpdate], None]
-    """Called, without blocking, with each change of a task's status."""
+    """Called on each change of a task's status. Must not block."""
     options: WorkerOptions
     records: Records
     slots: asyncio.Semaphore
-    """For containers that are being prepared or started."""
+    """Limits how many containers are prepared or started at the same time."""
     dependencies: Dependencies
     managers: ManagerLink | None = None
-    """None leaves every restart to the managers."""
+    """If None, tasks are never restarted locally, only by the managers."""

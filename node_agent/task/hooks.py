@@ -12,7 +12,7 @@ from pyswarm.specs import Hook
 
 
 async def run(runtime: RuntimePort, task_id: str, hook: Hook, where: str, timeout: float) -> str:
-    """Run a lifecycle command in the container; returns what went wrong, "" for nothing."""
+    """Run a lifecycle hook in the container. Returns an error message, or "" on success."""
     request = ExecRequest(
         argv=hook.command,
         env=hook.env,

@@ -1,8 +1,7 @@
-"""The life of a task on its node, as pure functions: the next step, the exit's meaning, the health check.
+"""The task lifecycle on a node, as pure functions: the next step, the meaning of an exit, and health checks.
 
-After SwarmKit's `exec.Do` (agent/exec/controller.go) and moby's health monitor (daemon/health.go). No I/O,
-no clock: what is known goes in, the decision comes out, and the supervisor in `worker` carries it out.
-"""
+Modelled on SwarmKit's `exec.Do` (agent/exec/controller.go) and moby's health monitor (daemon/health.go). These
+functions do no I/O and read no clock; the task's supervisor carries out their decisions."""
 
 from __future__ import annotations
 
@@ -18,54 +17,53 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 
 Container = Literal["absent", "present", "started", "ended"]
-"""`present` was made and not seen to start; `started` was started by us and lives; `ended` is there, dead."""
+"""`present`: created, but not known to have started. `started`: running. `ended`: exited, but not yet deleted."""
 
 
 MADE_AHEAD = 30.0
-"""Seconds before its start from which a held task has its container: that costs some MiB of memory."""
+"""How many seconds before its start a held task's container is created. A created container uses a few MiB."""
 
 
 class Step(Enum):
-    """What a supervisor does next."""
+    """The next action of a supervisor."""
 
     ACCEPT = "accept"
     PREPARE = "prepare"
-    """Image, root, volumes, network; ends in READY."""
+    """Prepare the image, root file system, volumes and network; ends in READY."""
     HOLD = "hold"
-    """Wait until the desired state changes; meanwhile make the container, if it starts soon."""
+    """Wait until the desired state changes. Meanwhile create the container, if the task starts soon."""
     START = "start"
-    """Make and start the container; ends in RUNNING (or STARTING until healthy)."""
+    """Create and start the container; ends in RUNNING (or STARTING until healthy)."""
     WATCH = "watch"
     """Wait for the exit; meanwhile check the health."""
     STOP = "stop"
     """Stop the container if there is one; ends in SHUTDOWN."""
     LOST = "lost"
-    """Its container is gone and nobody knows how it ended; ends in FAILED."""
+    """The container is gone and its exit status is unknown; ends in FAILED."""
     CLEAN = "clean"
-    """Terminal: release what it holds."""
+    """The task is in a terminal state: release its resources."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stopping:
-    """How a container is to be stopped where people say it differently from its spec."""
+    """A user's overrides for the stop signal and grace period in a container's spec."""
 
     signal: str = ""
-    """"" is its own."""
+    """"" uses the container's own stop signal."""
     grace: float | None = None
-    """Seconds from the signal to SIGKILL; None is its own, a negative number waits for ever."""
+    """Seconds from the signal to SIGKILL. None uses the container's own grace period; negative waits forever."""
 
 
 def stopping(desired: TaskState) -> bool:
-    """Whether the managers want the task to end. A job's desired state is COMPLETE: that is no such wish."""
+    """Return whether the managers want the task to stop. A job's desired state, COMPLETE, does not count."""
     return desired >= TaskState.SHUTDOWN
 
 
 def next_step(desired: TaskState, observed: TaskState, container: Container, prepared: bool) -> Step:
-    """What to do for a task in this state.
+    """Return the next step for a task in this state.
 
-    `prepared` says whether this agent has the task's root, mounts and network at hand; after a restart of
-    the agent it has not, and a task that had not started is prepared again (every port is idempotent).
-    """
+    `prepared` is whether this agent process has set up the task's root, mounts and network. It is False after an agent
+    restart, so a task that had not started is prepared again (every interface call is idempotent)."""
     if terminal(observed):
         return Step.CLEAN
     if stopping(desired):
@@ -84,18 +82,20 @@ def next_step(desired: TaskState, observed: TaskState, container: Container, pre
 
 
 def starts_soon(task: Task, now: float) -> bool:
-    """Whether a task that is held is to be made ready to the last: it waits for its predecessor or its restart
-    delay, and not for other services, which may take for ever. A slot's own volume is its predecessor's so long."""
+    """Return whether a held task's container should be created in advance.
+
+    That applies while it waits for its predecessor or its restart delay, but not while it waits for other services,
+    which may take indefinitely. Tasks with per-slot volumes are excluded: the predecessor still owns them."""
     return not task.waiting_for and not task.slot_volumes and task.not_before - now < MADE_AHEAD
 
 
 def advance(status: TaskStatus, change: TaskStatus) -> TaskStatus:
-    """The status after a change; a state that would go backwards is kept, the rest is taken over."""
+    """Return the status after a change. All fields are taken from the change, but the state never goes backwards."""
     return change if change.state >= status.state else replace(change, state=status.state)
 
 
 def failure_state(observed: TaskState) -> TaskState:
-    """Where an error leads: REJECTED before the container was to start, FAILED after."""
+    """Return the state after an error: REJECTED before the task reached STARTING, FAILED from then on."""
     return TaskState.REJECTED if observed < TaskState.STARTING else TaskState.FAILED
 
 
@@ -107,12 +107,12 @@ def exit_error(exit_: Exit) -> Reason | None:
 
 
 def exit_state(exit_: Exit) -> TaskState:
-    """What a task has become that ended by itself."""
+    """Return the state of a task whose container exited on its own."""
     return TaskState.COMPLETE if exit_.code == 0 else TaskState.FAILED
 
 
 def started_before(manager: TaskStatus, local: TaskStatus | None) -> TaskStatus:
-    """The status to go on from: the further of what the managers have seen and what this node remembers."""
+    """Return the status to resume from: the managers' or the locally saved one, whichever is further along."""
     if local is None or local.state < manager.state:
         return manager
     return local
@@ -125,13 +125,13 @@ DEFAULT_TIMEOUT = 30.0
 DEFAULT_RETRIES = 3
 DEFAULT_START_INTERVAL = 5.0
 FIRST_PROBE = 0.25
-"""Seconds until the first probe of a container whose spec does not say how often to probe at the start."""
+"""Seconds until the first probe of a container whose spec sets no start interval."""
 OUTPUT_LIMIT = 4096
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HealthPolicy:
-    """A health check with every value settled."""
+    """A health check with all defaults filled in."""
 
     argv: tuple[str, ...]
     interval: float = DEFAULT_INTERVAL
@@ -139,14 +139,16 @@ class HealthPolicy:
     retries: int = DEFAULT_RETRIES
     start_period: float = 0.0
     start_interval: float | None = None
-    """None: not said; probes then start close together and spread out to Docker's 5 s."""
+    """If None, probes start close together and spread out to Docker's default of 5 s."""
 
 
 def health_policy(
     spec: Healthcheck | None, image: Healthcheck | None, shell: tuple[str, ...] = ()
 ) -> HealthPolicy | None:
-    """The check to run: the spec's fields over the image's, and by the image's `shell` where it is text; None when
-    there is none or it is disabled. Invalid for a test of another form."""
+    """Return the health check to run, or None if there is none or it is disabled.
+
+    The spec's fields override the image's, and a CMD-SHELL test runs in the image's `shell`. Raises Invalid for a
+    malformed test."""
     merged = _merge(spec, image)
     if merged is None or not merged.test or merged.test[0] == "NONE":
         return None
@@ -186,22 +188,22 @@ def _argv(test: tuple[str, ...], shell: tuple[str, ...]) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Health:
-    """What the probes have told so far. Times are seconds of any one clock that does not step."""
+    """The health state derived from the probes so far. Times are seconds on any one monotonic clock."""
 
     state: HealthState = "starting"
     started_at: float = 0.0
     streak: int = 0
-    """Failures in a row that count."""
+    """Number of consecutive failures that count towards `retries`."""
     probes: int = 0
     last_at: float = 0.0
-    """When the last probe ended; the start before the first."""
+    """When the last probe ended; before the first probe, the start time."""
     output: str = ""
-    """Of the last probe."""
+    """The output of the last probe."""
     exit_code: int = 0
 
 
 def health_start(now: float) -> Health:
-    """The state of a container that just started."""
+    """Return the health state of a container that just started."""
     return Health(started_at=now, last_at=now)
 
 
