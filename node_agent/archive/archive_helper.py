@@ -1,13 +1,13 @@
-"""Files and processes of a container, from outside: a program of its own, whose root directory is the container's.
+"""A helper process that accesses a container's files and processes after changing its root to the container's.
 
-Its arguments: `PLACE stat PATH | read PATH | write PATH [keep] [any-kind] [handed-over] | ps`.
+Arguments: `PLACE stat PATH | read PATH | write PATH [keep] [any-kind] [handed-over] | ps`.
 
-PLACE is JSON: the container's `root`, and `mounts` (source, target, whether it is read-only) that it is to have there.
+PLACE is a JSON object with the container's `root` and the `mounts` (source, target, read-only) to set up in it.
 
-The container may be hostile, and its image empty. So the kernel resolves every path below the container's root, nothing
-is loaded from there (a library that was loaded late made CVE-2019-14271 of `docker cp`), and no program of the image is
-run. All is imported first, and little but the standard library. An error is one line of JSON on standard error.
-"""
+The container may be hostile, and its image may be empty. So the kernel resolves every path below the container's root,
+no program from the image is run, and no code is loaded from it (a library loaded late caused CVE-2019-14271 in `docker
+cp`). All modules, nearly all from the standard library, are imported up front. An error is written to standard error as
+one line of JSON."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ from typing import Any, BinaryIO
 from node_agent.archive.streams import PIECE, ForwardOnlyReader, handed_over
 
 PRELOADED = (bz2, encodings.idna, gzip, lzma, zlib)
-"""What tarfile imports when it meets such an archive: too late, behind the container's root."""
+"""Modules that tarfile imports lazily for compressed archives, which would be too late after the chroot."""
 
-# Go's os.FileMode, as docker's clients read it: its bits for the kinds of file.
+# The file type bits of Go's os.FileMode, which Docker clients expect.
 _KINDS = (
     (stat.S_IFDIR, 1 << 31),
     (stat.S_IFLNK, 1 << 27),
@@ -53,7 +53,7 @@ _WIDE: Mapping[str, Any] = {"bufsize": PIECE, "copybufsize": PIECE}
 
 
 class Refused(Exception):
-    """What was asked for cannot be; `name` is the class of pyswarm.errors that says so."""
+    """The request cannot be carried out. `name` is the name of the matching class in pyswarm.errors."""
 
     def __init__(self, name: str, text: str) -> None:
         super().__init__(text)
@@ -61,13 +61,13 @@ class Refused(Exception):
 
 
 def refusal(error: Exception, path: str) -> Refused:
-    """What went wrong with a path, as it is told."""
+    """Convert an error about a path into the error to report."""
     if isinstance(error, Refused):
         return error
     if isinstance(error, FileNotFoundError):
         return Refused("NoSuchFile", f"Could not find the file {path} in the container")
     if isinstance(error, OSError) and error.errno == errno.EROFS:
-        # Only writing meets it, so this is behind the container's root.
+        # Only writes cause EROFS, so this runs after the chroot.
         own = Path(error.filename or path).parent.stat().st_dev == Path("/").stat().st_dev
         return Refused("Invalid", f"{'container rootfs' if own else 'mounted volume'} is marked read-only")
     return Refused("Invalid", f"{path}: {error}")
@@ -84,7 +84,7 @@ _OF_DESCRIPTOR, _THROUGH_LINKS = 0x4, 0x10
 
 
 def enter(place: Mapping[str, Any]) -> None:
-    """Make the container's root this process's, with its mounts, and forget where modules are."""
+    """Change this process's root to the container's, set up its mounts, and clear the module search path."""
     mounts: Sequence[tuple[str, str, bool]] = place.get("mounts") or ()
     libc = ctypes.CDLL(None, use_errno=True)
     if mounts:
@@ -102,7 +102,7 @@ def enter(place: Mapping[str, Any]) -> None:
         if read_only:
             _checked(libc.mount(None, os.fsencode(target), None, ctypes.c_ulong(_READ_ONLY), None), target)
     sys.path.clear()
-    # Names of users are looked up by libraries of the root directory.
+    # Disable user and group name lookups, which would load libraries from the container's root.
     tarfile.__dict__.update(pwd=None, grp=None)
 
 
@@ -114,7 +114,7 @@ def _checked(result: int, path: str) -> int:
 
 
 def _make_room(target: str, *, directory: bool) -> None:
-    """Something to mount on, as the runtime would make it."""
+    """Create a missing mount point, as the runtime would."""
     if not os.path.lexists(target):
         Path(target if directory else posixpath.dirname(target)).mkdir(parents=True, exist_ok=True)
         if not directory:
@@ -122,13 +122,13 @@ def _make_room(target: str, *, directory: bool) -> None:
 
 
 def go_mode(mode: int) -> int:
-    """A mode of stat(2) as Go's os.FileMode."""
+    """Convert a stat(2) mode to Go's os.FileMode."""
     kind = next((bits for name, bits in _KINDS if stat.S_IFMT(mode) == name), 0)
     return kind | mode & 0o777 | sum(bits for flag, bits in _FLAGS if mode & flag)
 
 
 def describe(path: str, opener: Callable[[str, int], int] = os.open) -> dict[str, Any]:
-    """docker's ContainerPathStat."""
+    """Return Docker's ContainerPathStat for a path."""
     descriptor = opener(path, os.O_PATH | os.O_NOFOLLOW)
     try:
         found = os.fstat(descriptor)
@@ -147,12 +147,12 @@ def describe(path: str, opener: Callable[[str, int], int] = os.open) -> dict[str
 
 
 def absolute(path: str) -> str:
-    """A client's path counts from the container's root."""
+    """Return a client's path as an absolute path from the container's root."""
     return "/" + path.lstrip("/")
 
 
 def base_name(path: str) -> str:
-    """What the path's last part is called in an archive: `.` for the contents of a directory (`/etc/.`)."""
+    """Return the path's name in an archive. It is `.` for the contents of a directory (`/etc/.`)."""
     return posixpath.basename(path.rstrip("/")) or "/"
 
 
@@ -169,11 +169,11 @@ def read(path: str, target: BinaryIO) -> None:
 
 
 _KERNELS = ("dev", "proc", "sys")
-"""What is in these directories is no file of the container."""
+"""Kernel file systems, whose contents are left out of an archive."""
 
 
 def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) -> None:
-    """Unpack an archive in a directory; the files are root's, unless their owners are to be kept."""
+    """Extract an archive into a directory. The files are owned by root, unless `keep` preserves their owners."""
     if not stat.S_ISDIR(Path(path).stat().st_mode):
         raise Refused("Invalid", "extraction point is not a directory")
     stream = ForwardOnlyReader(source)
@@ -186,8 +186,10 @@ def write(path: str, source: BinaryIO, *, keep: bool, any_kind: bool = False) ->
 
 
 def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
-    """Remove the file that the member replaces. tarfile would write into it: through a link into another file, and in
-    vain into a program that runs. A file that is mounted there stays, and is written into."""
+    """Remove the file that an archive member replaces.
+
+    tarfile would write into the existing file, which follows a link to another file and fails for a running executable.
+    A file that is a mount point stays and is overwritten in place."""
     old = Path(path, member.name.lstrip("/"))
     linked = Path(path, member.linkname.lstrip("/"))
     if member.islnk() and (old == linked or not linked.exists()):
@@ -209,8 +211,8 @@ def _make_way(member: tarfile.TarInfo, path: str, any_kind: bool) -> None:
 
 
 def _unpack(tar: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> None:
-    """Nothing outside of the directory, by the rules of tarfile's filter, which Python has since 3.11.4; but with the
-    modes that the archive has."""
+    """Extract a member with its original mode, rejecting paths outside the directory. Uses tarfile's filter where it is
+    available (Python 3.11.4 and later)."""
     if hasattr(tarfile, "tar_filter"):
         tar.extract(member, path, numeric_owner=True, filter=_inside)
         return
@@ -225,7 +227,7 @@ def _inside(member: tarfile.TarInfo, path: str) -> tarfile.TarInfo:
 
 
 def processes() -> list[list[str]]:
-    """UID, PID, PPID, C, STIME, TTY, TIME and CMD of each process, as `ps -ef` has them."""
+    """Return UID, PID, PPID, C, STIME, TTY, TIME and CMD for each process, as `ps -ef` shows them."""
     ticks = os.sysconf("SC_CLK_TCK")
     booted = int(Path("/proc/stat").read_text().partition("btime ")[2].split()[0])
     rows: list[list[str]] = []
@@ -233,7 +235,7 @@ def processes() -> list[list[str]]:
         try:
             rows.append(_process(pid, ticks, booted))
         except (OSError, ValueError, IndexError):
-            continue  # it has ended
+            continue  # the process has exited
     return rows
 
 

@@ -1,8 +1,7 @@
-"""Where the files of a container are, whether it runs or not.
+"""Locates the files of a running or stopped container.
 
-One that runs is reached through its first process, with all that is mounted in it. The files of one that was made by
-hand outlive its runs; they are put together for the time of a question, with the volumes that it has.
-"""
+A running container is accessed through its init process, including its mounts. A stopped standalone container keeps its
+files; its root and volumes are mounted for the duration of a request."""
 
 from __future__ import annotations
 
@@ -22,40 +21,41 @@ from pyswarm.objects import Task
 from pyswarm.remote.node_client import unpacked
 
 KERNELS = ("/proc", "/dev", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf")
-"""Where something is mounted in every container."""
+"""The paths that are mount points in every container."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Place:
-    """The files of one container."""
+    """The locations of one container's files."""
 
     root: Path
-    """Its root directory, as its processes see it."""
+    """The root directory as the container's processes see it."""
     layered: Path
-    """The same without what is mounted in it."""
+    """The root directory without the container's mounts."""
     upper: Path
-    """What it has changed of its image."""
+    """The overlay's upper directory, which holds the changes to the image."""
     image_id: str
     mounted: Collection[str]
-    """Where something is mounted in it."""
+    """The container's mount points."""
     mounts: Sequence[BindMount] = ()
-    """What is to be mounted at `root` first."""
+    """Mounts that must be set up below `root` before it is used."""
     task: str = ""
-    """The task that runs in it; "" if none does."""
+    """The id of the task running in the container, or ""."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """The container that is asked about."""
+    """The container that a request refers to."""
 
     task: str = ""
-    """Of a service's container, or of one that runs."""
+    """The task id of a service's container or of a running container."""
     container: Task | None = None
-    """One made by hand, as it is when it starts: its id is the task's, and its layer's."""
+    """A standalone container, described as the task that would start it. The task's id and layer are the container's
+    id."""
 
 
 def target(asked: FilesRequest[Any]) -> Target:
-    """The container that a command is about. Raises Invalid."""
+    """Return the container that a command refers to. Raises Invalid."""
     if asked.container:
         return Target(container=unpacked(asked.container))
     if not asked.task:
@@ -74,8 +74,8 @@ class ContainerFiles:
 
     @asynccontextmanager
     async def files(self, asked: Target) -> AsyncGenerator[Place]:
-        """Of a container, for the time of the block. Raises NotFound for one that neither runs here nor was made by
-        hand."""
+        """Provide a container's files for the duration of the block. Raises NotFound unless the container is running
+        here or is a standalone container."""
         container = asked.container
         task = self._worker.run_of(container.layer) if container is not None else asked.task
         if task:
@@ -121,7 +121,7 @@ class ContainerFiles:
 
 
 def mount_points(pid: int) -> frozenset[str]:
-    """Where something is mounted in the container of a process."""
+    """Return the mount points in the container that a process runs in."""
     try:
         return frozenset(mounts.mount_points(pid)) - {"/"}
     except OSError:

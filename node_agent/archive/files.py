@@ -1,4 +1,4 @@
-"""Copying out of containers and into them, and looking at their processes: `inside` does it, in its own process."""
+"""Copies files into and out of containers and lists their processes, using an `archive_helper` subprocess."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _SOCKET = re.compile(r"[0-9a-f]{16}\.files")
 
 
 class Files:
-    """The files of the containers that are here."""
+    """File operations on this node's containers."""
 
     def __init__(self, reach: ContainerFiles, engine_socket: Path | None = None) -> None:
         """`engine_socket`: see `Paths`."""
@@ -36,22 +36,23 @@ class Files:
         self._engine_socket = engine_socket
 
     async def stat(self, asked: Target, path: str) -> Any:
-        """docker's ContainerPathStat of a path. Raises NotFound."""
+        """Return Docker's ContainerPathStat for a path. Raises NotFound."""
         async with self._reach.files(asked) as place:
             if place.mounts:
                 return await _answer(_seen(place), "stat", path)
             return await asyncio.to_thread(_described, place.root, archive_helper.absolute(path))
 
     async def processes(self, asked: Target) -> Any:
-        """A row for each process: see `inside.processes`. Raises Conflict for a container that does not run."""
+        """Return a row for each process; see `archive_helper.processes`. Raises Conflict if the container is not
+        running."""
         async with self._reach.files(asked) as place:
             if not place.task:
                 raise Conflict("the container is not running")
             return await _answer(_seen(place), "ps")
 
     async def read(self, asked: Target, path: str, *, bare: bool = False) -> AsyncGenerator[bytes]:
-        """A tar archive of a file or directory, in pieces; `bare` without what is mounted in the container. Raises
-        NotFound, Invalid."""
+        """Yield a tar archive of a file or directory in chunks. `bare` leaves out the container's mounts. Raises
+        NotFound or Invalid."""
         async with (
             self._reach.files(asked) as place,
             _running(_bare(place) if bare else _seen(place), "read", path) as process,
@@ -62,7 +63,7 @@ class Files:
             await _ended(process)
 
     async def read_to(self, name: str, asked: Target, path: str, *, bare: bool = False) -> None:
-        """The same, written to a socket by the program itself."""
+        """Like `read`, but the helper writes the archive directly to the named socket."""
         async with self._reach.files(asked) as place:
             with self._connected(name) as connection:
                 reading = _running(_bare(place) if bare else _seen(place), "read", path, output=connection)
@@ -71,7 +72,7 @@ class Files:
                     await _ended(process)
 
     async def write_from(self, name: str, asked: Target, path: str, *, how: Sequence[str]) -> None:
-        """`write` what the program itself reads from a socket."""
+        """Like `write`, but the helper reads the archive directly from the named socket."""
         words = ("write", path, *how, "handed-over")
         async with self._reach.files(asked) as place:
             with self._connected(name) as connection:
@@ -80,7 +81,8 @@ class Files:
                     await _ended(process)
 
     def _connected(self, name: str) -> socket.socket:
-        """To a socket beside the engine's. Raises Invalid for what no Engine API has made there."""
+        """Connect to a transfer socket next to the Engine API's socket. Raises Invalid unless the Engine API created
+        it."""
         if self._engine_socket is None or not _SOCKET.fullmatch(name):
             raise Invalid(f"there is no socket {name!r} for files")
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -95,7 +97,7 @@ class Files:
     async def write(
         self, asked: Target, path: str, pieces: AsyncIterator[bytes], *, how: Sequence[str]
     ) -> None:
-        """Unpack a tar archive in a directory; `how`: see `inside`. Raises NotFound, Invalid."""
+        """Extract a tar archive into a directory. For `how`, see `archive_helper`. Raises NotFound or Invalid."""
         words = ("write", path, *how)
         async with self._reach.files(asked) as place, _running(_seen(place), *words) as process:
             assert process.stdin is not None, "it has a pipe"
@@ -105,12 +107,13 @@ class Files:
                     await process.stdin.drain()
                 process.stdin.close()
             except ConnectionError:
-                pass  # it has given up, and says why
+                pass  # the helper has failed; `_ended` raises its error
             await _ended(process)
 
 
 def _described(root: Path, path: str) -> Any:
-    """Where nothing has to be mounted first, without the time that a process takes: each `docker cp` asks."""
+    """Stat a path without starting the helper, which works when nothing must be mounted. Every `docker cp` does
+    this."""
     try:
         return archive_helper.describe(path, partial(open_in_root, root))
     except OSError as error:
@@ -119,13 +122,13 @@ def _described(root: Path, path: str) -> Any:
 
 
 def _seen(place: Place) -> dict[str, Any]:
-    """As the container's processes see it."""
+    """Return the helper's PLACE argument for the file system as the container's processes see it."""
     mounts = [(each.source, each.target, "ro" in each.options) for each in place.mounts]
     return {"root": str(place.root), "mounts": mounts}
 
 
 def _bare(place: Place) -> dict[str, Any]:
-    """Without what is mounted in it."""
+    """Return the helper's PLACE argument for the file system without the container's mounts."""
     return {"root": str(place.layered)}
 
 
@@ -156,7 +159,7 @@ async def _running(
 
 
 async def _ended(process: asyncio.subprocess.Process) -> None:
-    """Raise what the program has found wrong."""
+    """Wait for the helper to exit, and raise the error that it reported, if any."""
     assert process.stderr is not None, "it has a pipe"
     said = await process.stderr.read()
     if await process.wait() == 0:

@@ -1,4 +1,4 @@
-"""The ways in which an archive comes to `inside`. The standard library alone is imported."""
+"""The input streams from which `archive_helper` reads an archive. Imports only the standard library."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from typing import Any
 
 PIECE = 1 << 18
-"""Bytes that are read and written at a time: so many stay in the processor's cache."""
+"""Bytes read and written at a time; small enough to stay in the CPU cache."""
 _FOR_EVER = 1_000_000.0
 _LONGEST_LINE = 4096
 _CHUNK = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?")
@@ -20,23 +20,25 @@ _CHUNK = re.compile(rb"([0-9a-fA-F]+)[ \t]*(;.*)?")
 
 @contextmanager
 def handed_over(connection: socket.socket) -> Generator[Any]:
-    """The archive that the Engine API sends after one byte. With that byte may come its client's own connection: then
-    the archive is in HTTP's chunks, and goes on there."""
+    """Provide the archive that the Engine API sends after one initial byte.
+
+    That byte may carry the file descriptor of the client's connection. In that case the archive uses HTTP chunked
+    encoding, and the rest of it is read directly from the client."""
     _, clients, _, _ = socket.recv_fds(connection, 1, 1)
     with connection.makefile("rb") as sent:
         if not clients:
             yield sent
             return
         with socket.socket(fileno=clients[0]) as client:
-            client.settimeout(_FOR_EVER)  # it must not block: the Engine API has it, too
+            client.settimeout(_FOR_EVER)  # Keep the socket non-blocking, because the Engine API shares it.
             chunks = _Chunks(_Resumed(sent.read(), client))
             yield chunks
-            while chunks.read(PIECE):  # what follows the archive's end: a client that cannot send it fails
+            while chunks.read(PIECE):  # Read past the archive's end, or the client fails to send the rest.
                 pass
 
 
 class _Resumed(io.RawIOBase):
-    """What comes over a connection, of which another has read the beginning."""
+    """Reads from a connection whose first bytes were already read by another process."""
 
     def __init__(self, begun: bytes, connection: socket.socket) -> None:
         self._begun = io.BytesIO(begun)
@@ -45,7 +47,7 @@ class _Resumed(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: Any, /) -> int:  # Any: whatever has room for bytes
+    def readinto(self, buffer: Any, /) -> int:  # Any: a writable buffer
         size = self._begun.readinto(buffer) or self._connection.recv_into(buffer)
         if not size:
             raise tarfile.ReadError("the client has gone away")
@@ -53,12 +55,12 @@ class _Resumed(io.RawIOBase):
 
 
 class _Chunks(io.RawIOBase):
-    """What is in a body of chunks (RFC 9112, 7.1)."""
+    """Decodes an HTTP body in chunked transfer encoding (RFC 9112, 7.1)."""
 
     def __init__(self, body: io.RawIOBase) -> None:
         self._body = io.BufferedReader(body, 2 * PIECE)
         self._left: int | None = 0
-        """Bytes of the present chunk; None after the last."""
+        """Bytes left in the current chunk; None after the last chunk."""
 
     def readable(self) -> bool:
         return True
@@ -73,7 +75,7 @@ class _Chunks(io.RawIOBase):
         return size
 
     def _next_size(self) -> int | None:
-        found = _CHUNK.fullmatch(self._line() or self._line())  # an empty one ends the chunk before
+        found = _CHUNK.fullmatch(self._line() or self._line())  # an empty line ends the previous chunk
         if found is None:
             raise tarfile.ReadError("the request's body is not in chunks")
         if size := int(found[1], 16):
@@ -87,15 +89,15 @@ class _Chunks(io.RawIOBase):
 
 
 class ForwardOnlyReader(io.BufferedReader):
-    """A stream as a file in which one can go forward. Of a file tarfile hands on what it reads; of a stream it copies
-    each piece twice."""
+    """Wraps a stream as a file that can only seek forward. tarfile passes on data from a file directly, but copies each
+    chunk of a stream twice."""
 
-    def __init__(self, source: Any) -> None:  # Any: whatever has `readinto`
+    def __init__(self, source: Any) -> None:  # Any: an object with `readinto`
         super().__init__(source)
         self._place = 0
 
     def plain(self) -> bool:
-        """Whether a tar archive comes that is not compressed: by the magic of POSIX's and GNU's headers."""
+        """Return whether the stream is an uncompressed tar archive, judging by the POSIX and GNU header magic."""
         return self.peek(tarfile.BLOCKSIZE)[257:262] == b"ustar"
 
     def read(self, size: int | None = -1, /) -> bytes:

@@ -1,2 +1,1 @@
-"""The commands to a node's agent, by what they are about; `pyswarm.api.node_commands` says what each takes and
-answers."""
+"""Handlers for node commands, grouped by subject. `pyswarm.api.node_commands` defines their arguments and results."""

@@ -1,4 +1,4 @@
-"""Commands about the containers of tasks, and about those that were made by hand."""
+"""Node commands for service containers and standalone containers."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ class ContainerCommands:
         restart: Callable[[str, Stopping], Awaitable[None]],
         stopping: Callable[[str, Stopping], None],
     ) -> None:
-        """`kill` sends a signal, by name, to a task's main process; `restart` stops and starts it in its container;
-        `stopping` says how it is to be stopped."""
+        """`kill` sends a signal, by name, to a task's main process. `restart` restarts that process in its container.
+        `stopping` sets the signal and grace period for the task's next stop."""
         self._storage = storage
         self._files = files
         self._containers = containers

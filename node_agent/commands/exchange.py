@@ -1,4 +1,4 @@
-"""What goes to and fro while a node's agent is at work on a command."""
+"""The data exchanged between a node command's handler and its caller while the command runs."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from pyswarm.api.node_commands import NodeRequest
 from pyswarm.errors import Unavailable
 
 DEPTH = 4
-"""Pieces of data that wait for whoever asked."""
+"""Maximum number of data chunks queued for the caller."""
 
 Ask = TypeVar("Ask", bound=NodeRequest[Any])
 
 
 class Exchange:
-    """Progress and data to whoever asked, and the data that came with the command."""
+    """Sends progress and data to a command's caller, and receives the command's input data."""
 
     def __init__(self, first: NodeCommand, more: AsyncIterator[NodeCommand]) -> None:
         self._first = first
@@ -27,16 +27,16 @@ class Exchange:
         self._room = asyncio.Semaphore(DEPTH)
 
     def say(self, line: str) -> None:
-        """A line of progress."""
+        """Send a line of progress."""
         self._replies.put_nowait(NodeReply(kind="progress", text=line))
 
     async def send(self, data: bytes, name: str = "") -> None:
-        """A piece of data, and what it is part of. Waits while too many are on their way."""
+        """Send a chunk of data and the name of the part that it belongs to. Waits while too many chunks are queued."""
         await self._room.acquire()
         self._replies.put_nowait(NodeReply(kind="data", text=name, data=data))
 
     async def received(self) -> AsyncIterator[bytes]:
-        """The data that came with the command."""
+        """Yield the command's input data."""
         yield self._first.data
         if self._first.eof:
             return
@@ -46,7 +46,7 @@ class Exchange:
                 return
 
     async def parts(self) -> AsyncGenerator[tuple[str, bytes]]:
-        """The same with what each piece is part of. Raises Unavailable when they end before their end was told."""
+        """Yield the input as (part name, chunk) pairs. Raises Unavailable if the stream ends without an EOF message."""
         async for piece in self._more:
             if piece.eof:
                 return
@@ -54,13 +54,13 @@ class Exchange:
         raise Unavailable("the other node's copy broke off")
 
     async def save(self, path: Path) -> None:
-        """Write the data that came with the command to a file."""
+        """Write the command's input data to a file."""
         with path.open("wb") as file:
             async for piece in self.received():
                 await asyncio.to_thread(file.write, piece)
 
     async def replies(self, work: asyncio.Future[Any]) -> AsyncGenerator[NodeReply]:
-        """What is said and sent until the work is done."""
+        """Yield the progress and data replies until `work` is done."""
         work.add_done_callback(lambda _: self._replies.put_nowait(None))
         while (reply := await self._replies.get()) is not None:
             yield reply
@@ -68,10 +68,10 @@ class Exchange:
                 self._room.release()
 
 
-Handler = Callable[[Any, Exchange], Awaitable[Any]]  # Any: a request, and its answer
+Handler = Callable[[Any, Exchange], Awaitable[Any]]  # Any: the request and its result
 Handlers = dict[type[NodeRequest[Any]], Handler]
 
 
 def on(request: type[Ask], handler: Callable[[Ask, Exchange], Awaitable[Any]]) -> Handlers:
-    """One entry of the table of commands."""
+    """Return one entry of the handler table."""
     return {cast("type[NodeRequest[Any]]", request): handler}

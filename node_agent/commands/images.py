@@ -1,4 +1,4 @@
-"""Commands about the node's images."""
+"""Node commands for images."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ class ImageCommands:
         release: Callable[[], Awaitable[None]],
         netns: Callable[[str], Path],
     ) -> None:
-        """`scratch` is for archives in transit; `in_use` names the images that assigned tasks need; `release` lets go
-        of images that no task uses any more; `netns` is where a task's network namespace is."""
+        """`scratch` is the directory for archives in transit. `in_use` returns the images that assigned tasks need.
+        `release` unmounts the images that no task uses. `netns` returns the path of a task's network namespace."""
         self._images = images
         self._scratch = scratch
         self._in_use = in_use
@@ -216,7 +216,7 @@ class ImageCommands:
 
     @asynccontextmanager
     async def _work(self, prefix: str) -> AsyncGenerator[Path]:
-        """A directory for the time of one command."""
+        """Provide a temporary directory for one command."""
         self._scratch.mkdir(parents=True, exist_ok=True)
         work = Path(await asyncio.to_thread(tempfile.mkdtemp, dir=self._scratch, prefix=prefix))
         try:

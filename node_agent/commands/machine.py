@@ -1,4 +1,4 @@
-"""Commands about the machine as a whole."""
+"""Node commands for the machine as a whole: disk usage and health checks."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class MachineCommands:
     def __init__(
         self, images: Images, storage: Storage, examine: Callable[[ask.Examine], Sequence[Mapping[str, Any]]]
     ) -> None:
-        """`examine` looks at the machine's health (see `node_agent.health`)."""
+        """`examine` checks the machine's health (see `node_agent.health`)."""
         self._images = images
         self._storage = storage
         self._examined = examine

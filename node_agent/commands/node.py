@@ -1,4 +1,4 @@
-"""Commands about the node itself: its settings, its version, its ways to others."""
+"""Node commands for the node itself: its settings, its version and its connectivity to other nodes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Network(Protocol):
 
 class NodeCommands:
     def __init__(self, config: NodeConfig, keep: Callable[..., None], network: Network) -> None:
-        """`keep` writes settings that have changed."""
+        """`keep` persists changed settings."""
         self._network = network
         self._settings = Settings(config, keep)
         self._upgrades = Upgrades(config)

@@ -1,4 +1,4 @@
-"""A command from its arrival to its answer."""
+"""Dispatches a node command to its handler and streams the replies."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pyswarm.errors import Invalid, PyswarmError
 
 
 class Commands:
-    """All that can be asked of one node."""
+    """All commands that a node supports."""
 
     def __init__(self, *rooms: Handlers) -> None:
         self._handlers = {
@@ -21,7 +21,7 @@ class Commands:
         }
 
     async def run(self, command: NodeCommand, more: AsyncIterator[NodeCommand]) -> AsyncIterator[NodeReply]:
-        """Progress and data as they come, then the result or the error. `more` is input that follows the command."""
+        """Yield progress and data as they are produced, then the result or the error. `more` is the command's input."""
         exchange = Exchange(command, more)
         try:
             asked, handler = self._request(command)

@@ -1,4 +1,4 @@
-"""The node commands about a node's own settings: those of `node.json` that may change while it is in its cluster."""
+"""Node commands for the settings in `node.json` that can change while the node is in a cluster."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from pyswarm.host.nodeconfig import NodeConfig
 from pyswarm.images.access import check_mirror, check_proxy, without_password
 
 LISTENERS = ("metrics_addr", "docker_addr")
-"""Of the manager."""
+"""The settings that hold the manager's listen addresses."""
 LISTS = ("insecure_registries", "registry_mirrors", "no_proxy", "generic_resources")
 _PAUSE = 0.5
-"""Seconds from the answer to the restart."""
+"""Seconds between the response and the restart."""
 
 
 def shown(config: NodeConfig) -> Mapping[str, Any]:
@@ -30,16 +30,16 @@ def shown(config: NodeConfig) -> Mapping[str, Any]:
 
 
 class Settings:
-    """Of one node: `node.settings`."""
+    """Handles `node.settings`."""
 
     def __init__(self, config: NodeConfig, keep: Callable[..., None]) -> None:
-        """`keep` writes settings that have changed (`Agent`)."""
+        """`keep` persists changed settings (see `Agent`)."""
         self._config = config
         self._keep = keep
 
     async def change(self, changes: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Take on new settings, all or none; returns what holds now. Whoever reads them begins anew: the containers do
-        not notice."""
+        """Apply all of the changes or none, and return the resulting settings. The daemons that use a changed setting
+        are restarted; containers are not affected."""
         config = nodeconfig.load(self._config.state)
         new = {name: value for name, value in _checked(changes).items() if value != getattr(config, name)}
         for name in LISTENERS:
@@ -53,7 +53,7 @@ class Settings:
         return shown(replace(config, **new))
 
     def _restart(self, manager: bool, agent: bool) -> None:
-        """Whoever ends is started again by the supervisor, or by systemd."""
+        """Terminate the selected daemons. The supervisor or systemd starts them again."""
         pids = [supervisor.holder(self._config.run / "manager.lock")] if manager else []
         for pid in (*pids, *([os.getpid()] if agent else [])):
             if pid:
@@ -62,7 +62,7 @@ class Settings:
 
 
 def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The changes in the types of the settings. Raises Invalid. Pure."""
+    """Validate the changes and return them converted to the settings' types. Raises Invalid. Does no I/O."""
     found: dict[str, Any] = {}
     for name, value in changes.items():
         if name in (*LISTENERS, "http_proxy") and isinstance(value, str):
@@ -85,7 +85,7 @@ def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _check_free(address: str) -> None:
-    """Raise Invalid or Conflict unless this machine can listen there."""
+    """Raise Invalid or Conflict unless this machine can listen on the address."""
     host, _, port = address.rpartition(":")
     try:
         socket.create_server((host, int(port))).close()

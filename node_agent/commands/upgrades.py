@@ -1,4 +1,4 @@
-"""The node commands about the program itself: which version this node has, and another one in its place."""
+"""Node commands that report the installed pyswarm version and upgrade it."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from pyswarm.errors import Conflict, Invalid
 from pyswarm.host.nodeconfig import NodeConfig
 
 LARGEST = 1 << 30
-"""Bytes of one package; those of today have 20 to 50 MiB."""
+"""Maximum size of a package in bytes. Current packages are 20 to 50 MiB."""
 BEGINS_WITHIN = 30.0
 
 
 class Upgrades:
-    """Of one node. Everything about them lies in `program` below its state directory."""
+    """Handles a node's upgrades. All their files are in the `program` subdirectory of its state directory."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config
@@ -34,7 +34,7 @@ class Upgrades:
         self._worker: subprocess.Popen[bytes] | None = None
 
     def describe(self) -> Mapping[str, Any]:
-        """`node.program`."""
+        """Handle `node.program`: describe the installed version and the progress of the last upgrade."""
         if self._worker is not None:
             self._worker.poll()
         upgrade = asdict(self._progress())
@@ -43,7 +43,7 @@ class Upgrades:
         return {**asdict(packing.installed()), "upgrade": upgrade}
 
     def _progress(self) -> installing.Progress:
-        """Return the installer's progress. One that was killed, for example by a reboot, counts as failed."""
+        """Return the installer's progress. An installer that was killed, for example by a reboot, counts as failed."""
         progress = installing.read(self._directory)
         unfinished = progress.phase in ("installing", "trying")
         if unfinished and not self._works() and installing.read(self._directory) == progress:
@@ -51,7 +51,7 @@ class Upgrades:
         return installing.read(self._directory) if unfinished else progress
 
     async def take(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
-        """`node.take`: keep a package, if it is what was sent."""
+        """Handle `node.take`: store an uploaded package if its digest matches."""
         if Path(name).name != name or not name.endswith((".deb", ".whl")):
             raise Invalid(f"{name!r} is the name of no package: it ends in .deb or .whl")
         self._incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -71,14 +71,15 @@ class Upgrades:
             raise Invalid(f"{name} has not arrived as it was sent: try again")
 
     def check(self, names: Sequence[str]) -> None:
-        """`node.upgrade` with `dry`: raise Invalid unless the packages, which are here, could be installed."""
+        """Handle `node.upgrade` with `dry`: raise Invalid unless the uploaded packages can be installed."""
         try:
             installing.check(packing.fitting(self._packages(names), packing.installed()))
         except (installing.Failure, packing.Unpackable) as error:
             raise Invalid(f"{', '.join(names)} cannot be installed: {error}") from None
 
     def begin(self, names: Sequence[str], patience: float) -> None:
-        """`node.upgrade`: returns when the work goes on without this agent, which it will end."""
+        """Handle `node.upgrade`: start the installer, and return once it runs independently. It will stop this
+        agent."""
         if installing.read(self._directory).phase in ("installing", "trying") and self._works():
             raise Conflict("this node is being upgraded already")
         job = installing.Job(
@@ -100,12 +101,12 @@ class Upgrades:
             time.sleep(0.05)
 
     def judge(self, *, good: bool, text: str) -> None:
-        """`node.judge`: whether the new version is to stay."""
+        """Handle `node.judge`: tell the installer whether to keep the new version or roll back."""
         if installing.read(self._directory).phase == "trying":
             (self._directory / ("good" if good else "bad")).write_text(text)
 
     def _works(self) -> bool:
-        """Whether somebody is at the present job."""
+        """Return whether an installer is running."""
         return bool(installing.holder(self._directory / "lock"))
 
     def _packages(self, names: Sequence[str]) -> list[str]:
@@ -118,7 +119,7 @@ class Upgrades:
 
 
 def prepare(directory: Path, job: installing.Job) -> None:
-    """Lay down a job and the program that performs it."""
+    """Write the upgrade job and the standalone installer that runs it."""
     for name in ("good", "bad", "progress.json"):
         (directory / name).unlink(missing_ok=True)
     shutil.rmtree(directory / "former", ignore_errors=True)

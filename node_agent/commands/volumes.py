@@ -1,4 +1,4 @@
-"""Commands about the node's volumes, and about their way from node to node."""
+"""Node commands for volumes, including transfers between nodes and backups."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class VolumeCommands:
             await asyncio.to_thread(self._storage.trash.delete_moved, asked.name)
         use = await asyncio.to_thread(self._storage.uses.inspect, asked.name)
         (row,) = await self._storage.copies.rows([asked.name])
-        # The managers know that nothing has it: what ended a moment ago is still being taken down here.
+        # The managers know that no task uses the volume, but a task that just exited may still be cleaning up here.
         await self._removal(use.tasks)
         if asked.moved:
             await asyncio.to_thread(
@@ -209,9 +209,7 @@ class VolumeCommands:
         freezes: list[float] = []
         freeze = moves.hold({each.name: _quieting(each.still) for each in volumes}, freezes.append)
         snapshots, errors = await moves.backups.save(jobs, freeze), list[str]()
-        for (
-            job
-        ) in jobs:  # only now: the backups of the previous moment stay until all volumes have a newer one
+        for job in jobs:  # Prune last: the previous backups must stay until all volumes have a newer one.
             try:
                 await moves.backups.prune(job)
             except Invalid as error:

@@ -1,7 +1,6 @@
-"""Docker's socket on a worker: takes the connections of its containers, and hands them on to the managers.
+"""The Docker socket on a worker: accepts connections from containers and relays them to the managers.
 
-It is there while the managers let this node have it. They look again at each connection.
-"""
+The socket exists only while the managers allow this node to have it. They check again for each connection."""
 
 from __future__ import annotations
 
@@ -22,11 +21,11 @@ log = logging.getLogger(__name__)
 
 PIECE = 64 * 1024
 Dial = Callable[[AsyncIterator[bytes]], AsyncGenerator[bytes]]
-"""Sends bytes to the managers' socket, and gives what comes back."""
+"""Sends bytes to the managers' socket and yields the response bytes."""
 
 
 class DockerRelay:
-    """The socket at `path`, in a directory of its own."""
+    """Serves the socket at `path`, in its own directory."""
 
     def __init__(self, path: Path, dial: Dial) -> None:
         self._path = path
@@ -35,13 +34,13 @@ class DockerRelay:
         self._changed = asyncio.Event()
 
     def offer(self, offered: bool) -> None:
-        """Whether this node is to have the socket."""
+        """Set whether this node should serve the socket."""
         if offered != self._offered:
             self._offered = offered
             self._changed.set()
 
     async def run(self) -> None:
-        """Serve, whenever it is offered."""
+        """Serve the socket whenever it is enabled."""
         try:
             while True:
                 self._changed.clear()
@@ -60,7 +59,7 @@ class DockerRelay:
             await first_result(self._take_all(listening, group), self._changed.wait())
 
     async def _take_all(self, listening: socket.socket, group: int | None) -> None:
-        """Every connection; cancelled, it ends them all."""
+        """Accept and relay connections. Cancelling closes all of them."""
         loop = asyncio.get_running_loop()
         async with asyncio.TaskGroup() as talks:
             while True:
@@ -72,7 +71,7 @@ class DockerRelay:
                     connection.close()
 
     async def _talk(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """One connection. What keeps it from the managers is told as they would tell it."""
+        """Relay one connection. If it cannot reach the managers, respond with an error in the Engine API's format."""
         begun = False
         try:
             async with contextlib.aclosing(self._dial(_pieces(reader))) as answers:
@@ -85,7 +84,7 @@ class DockerRelay:
             if not begun:
                 writer.write(_refusal(str(error)))
         except OSError:
-            pass  # the container has hung up
+            pass  # the container closed the connection
         finally:
             with contextlib.suppress(OSError):
                 writer.close()

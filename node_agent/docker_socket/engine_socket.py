@@ -1,8 +1,8 @@
-"""Containers that have Docker's socket keep it when the manager behind it starts anew.
+"""Keeps the Docker socket working in containers when the process that serves it restarts.
 
-A bind mount holds the socket that was there when the container started. The next process (of a worker's agent, too)
-listens on another one of the same name, so a proxy that follows the cluster would hear nothing more, without a word.
-"""
+A bind mount refers to the socket that existed when the container started. A restarted manager, or a worker's agent,
+listens on a new socket with the same name. Without a remount, a proxy that watches the cluster would silently stop
+receiving events."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ log = logging.getLogger(__name__)
 
 
 def mounted(task: Task) -> tuple[Mount, ...]:
-    """The binds of Docker's socket of a task that runs."""
+    """Return a running task's bind mounts of the Docker socket."""
     if task.status.state != TaskState.RUNNING or not task.status.pid:
         return ()
     return docker_socket.mounted(task.spec.container)
 
 
 def renew(paths: Paths, tasks: Iterable[Task]) -> None:
-    """Give these tasks the socket that is there now, if they have a former one. Blocks for some milliseconds."""
+    """Remount the current socket in the tasks that still have an old one. Blocks for a few milliseconds."""
     own = paths.docker_socket
     if own is None:
         return
@@ -43,7 +43,7 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
 
 
 def _same(own: Path, pid: int, target: str) -> bool:
-    """Whether this is what the process sees there; also when it is about to end."""
+    """Return whether the process sees `own` at `target`. Also returns True if the process is exiting."""
     root = Path(f"/proc/{pid}/root")
     with suppress(FileNotFoundError, ProcessLookupError), mounts.path_in_root(root, target) as seen:
         return seen.samefile(own)

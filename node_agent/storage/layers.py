@@ -1,8 +1,7 @@
-"""The writable layers: each container's changes over its image, `tasks/<id>/upper` on disk.
+"""Writable layers: each container's changes on top of its image, stored in `tasks/<id>/upper`.
 
-A task has a layer of its own, which goes with it. That of a container made by hand is called by the container's id: the
-tasks that run in it one after the other, and whoever copies files out of it or into it between them, share one mount.
-"""
+A service task has its own layer, which is deleted with the task. A standalone container's layer is named after the
+container's id. Its successive tasks, and file copies between them, share one mount."""
 
 from __future__ import annotations
 
@@ -20,13 +19,13 @@ from pyswarm.errors import Invalid
 from pyswarm.objects import Task
 
 MARK = "/.dockerenv"
-"""An empty file by which programs know that they are in a container. It is not among the container's changes."""
+"""An empty file by which programs detect that they run in a container. It is not listed as a change."""
 _IMAGE = "image"
-"""Beside a container's layer: the id of the image that it lies on, whatever the image's name means by now."""
+"""File next to a standalone container's layer that holds its image's id, because the image's tag may move."""
 _UNUSED = "unused"
-"""There while no task has run in the layer, so that no task speaks for it."""
+"""Marker file that exists until a task has run in the layer. Until then, no task accounts for the layer."""
 _OWNER = "layer"
-"""In a task's directory: whose layer it has, if that is not its own."""
+"""File in a task's directory that names the owner of its layer, if that is not the task itself."""
 
 
 class Layers:
@@ -35,24 +34,24 @@ class Layers:
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
         self._users: dict[str, set[str]] = {}
-        """Of a container's layer: the ids of those that have it mounted."""
+        """For each standalone container's layer, the ids of the tasks that have it mounted."""
 
     def owner(self, task_id: str) -> str:
-        """Whose layer a task has: its container's, or its own."""
+        """Return the owner of a task's layer: the id of its standalone container, or the task's own id."""
         try:
             return (self._paths.task_state(task_id) / _OWNER).read_text()
         except FileNotFoundError:
             return task_id
 
     def image(self, owner: str) -> str:
-        """The id of the image that a container's layer lies on; "" for one that is not there yet."""
+        """Return the id of the image under a standalone container's layer, or "" if the layer does not exist yet."""
         try:
             return (self._paths.task_state(owner) / _IMAGE).read_text()
         except FileNotFoundError:
             return ""
 
     def mount(self, task: Task, image_id: str, lower: Path) -> Path:
-        """The task's root file system. Raises Invalid."""
+        """Mount the task's root file system and return its path. Raises Invalid."""
         base = self._paths.task_state(task.layer or task.id)
         merged = base / "merged"
         if task.layer:
@@ -81,19 +80,20 @@ class Layers:
             (base / _IMAGE).write_text(image_id)
 
     def _make(self, base: str, root: os.stat_result) -> None:
-        """The directories of a layer; an upper one that is there is kept, with a new work directory."""
+        """Create a layer's directories. An existing upper directory is kept, but gets a new work directory."""
         if not make_directory(base):
             shutil.rmtree(f"{base}/work", ignore_errors=True)
         for name in ("upper", "work", "merged"):
             make_directory(f"{base}/{name}")
         upper = Path(base) / "upper"
-        with suppress(FileExistsError):  # whatever the container has made of it: a link is not followed
+        # The container may have replaced the file; mknod does not follow a symlink.
+        with suppress(FileExistsError):
             os.mknod(f"{upper}{MARK}", stat.S_IFREG | 0o755)
         os.chown(upper, root.st_uid, root.st_gid)
         upper.chmod(stat.S_IMODE(root.st_mode))
 
     def release(self, task_id: str) -> bool:
-        """Unmount the task's root, unless others have it too; whether nobody has it any more."""
+        """Unmount the task's root unless other tasks still use it. Returns whether this was the last user."""
         owner = self.owner(task_id)
         users = self._users.get(owner, set())
         users.discard(task_id)
@@ -105,23 +105,22 @@ class Layers:
         return True
 
     def remove(self, owner: str) -> None:
-        """Delete the layer, which is not mounted."""
+        """Delete a layer. It must not be mounted."""
         for name in ("merged", "upper", "work"):
             shutil.rmtree(self._paths.task_state(owner) / name, ignore_errors=True)
 
     def unused(self) -> Mapping[str, float]:
-        """The containers that files were copied into or out of and that were never started, with the time of the
-        first copy."""
+        """Return the containers that were never started but had files copied in or out, with the time of the first
+        copy."""
         markers = (self._paths.state / "tasks").glob(f"*/{_UNUSED}")
         return {marker.parent.name: marker.stat().st_mtime for marker in markers}
 
     def gone(self, keep: Collection[str], before: float) -> list[str]:
-        """Those of `unused` that are not to be kept, and older than a moment."""
+        """Return the containers from `unused` that are not in `keep` and are older than `before`."""
         return [owner for owner, made in self.unused().items() if owner not in keep and made < before]
 
     def sizes(self) -> Mapping[str, tuple[int, bool]]:
-        """Of each layer that is here, by its owner, the bytes in it (reads its whole tree), and whether it is
-        mounted."""
+        """Return, by owner, each layer's size in bytes and whether it is mounted. Walks every layer's whole tree."""
         found: dict[str, tuple[int, bool]] = {}
         with suppress(FileNotFoundError):
             for place in (self._paths.state / "tasks").iterdir():
@@ -131,7 +130,7 @@ class Layers:
 
 
 def make_directory(path: str) -> bool:
-    """Whether the directory is new; parents are made too, but one call is enough for most."""
+    """Create a directory and return whether it is new. Missing parents are created too, in a slower fallback."""
     try:
         os.mkdir(path)  # noqa: PTH102
     except FileExistsError:

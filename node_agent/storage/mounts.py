@@ -1,8 +1,7 @@
-"""mount(2), umount2(2) and openat2(2) through ctypes, and the tmpfs that secrets live on.
+"""mount(2), umount2(2) and openat2(2) through ctypes, and a check of the tmpfs that holds secrets.
 
-No helper program is forked: a mount costs well under a millisecond, `mount` itself ten. All functions
-raise OSError with the path in it, as `os` does.
-"""
+No subprocess is used: the system call takes well under a millisecond, the `mount` command about ten. Like those of
+`os`, all functions raise OSError with the path in it."""
 
 from __future__ import annotations
 
@@ -46,15 +45,15 @@ FLAGS = {
     "relatime": 1 << 21,
     "strictatime": 1 << 24,
 }
-"""Options of fstab that are flags of mount(2); the rest is data for the file system."""
+"""The fstab options that map to flags of mount(2). All others are passed to the file system as data."""
 NO_FLAGS = frozenset({"rw", "suid", "dev", "exec", "async", "defaults", "atime", "_netdev", "nofail", "auto"})
-"""Options of fstab that say what is so anyhow."""
+"""The fstab options that only restate a default."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _SYS_OPENAT2 = 437
 _SYS_OPEN_TREE = 428
 _SYS_MOVE_MOUNT = 429
-"""The same numbers on every architecture."""
+"""These system call numbers are the same on every architecture."""
 _OPEN_TREE_CLONE = 1
 _MOVE_EMPTY_PATH = 4
 _CLONE_FS = 0x200
@@ -78,20 +77,20 @@ def mount(source: str, target: Path | str, fstype: str = "", flags: int = 0, dat
 
 
 def unmount(target: Path | str) -> None:
-    """umount2(2), lazily: nothing new sees the mount, and it goes with its last user."""
+    """Unmount lazily with umount2(2): the mount is detached now and released when its last user is gone."""
     _checked(_libc.umount2(os.fsencode(target), MNT_DETACH | UMOUNT_NOFOLLOW), target)
 
 
 def exchange(one: Path, other: Path) -> None:
-    """Let two paths of a file system change places at one blow (renameat2(2))."""
+    """Atomically swap two paths on the same file system (renameat2(2))."""
     result = _libc.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
     _checked(result, other)
 
 
 def bind_anew(source: Path, pid: int, target: str, *, read_only: bool) -> None:
-    """Put a bind mount of `source` in the place of what is mounted at `target` for a process with mounts of its own.
+    """Replace the mount at `target` in the mount namespace of process `pid` with a bind mount of `source`.
 
-    A thread that changed its namespace must do no other work, so it is done in one that ends."""
+    This runs in a short-lived thread, because a thread that has changed its namespace must not be reused."""
     with ThreadPoolExecutor(1, "mount") as thread:
         thread.submit(_bind_anew, source, pid, target, read_only).result()
 
@@ -126,7 +125,7 @@ def _checked(result: int, path: Path | str | None = None) -> int:
 
 
 def split_options(options: str) -> tuple[int, str]:
-    """fstab's option list as flags and data of mount(2)."""
+    """Split an fstab option list into the flags and the data for mount(2)."""
     flags, data = 0, list[str]()
     for option in filter(None, (word.strip() for word in options.split(","))):
         if option in FLAGS:
@@ -137,8 +136,7 @@ def split_options(options: str) -> tuple[int, str]:
 
 
 def is_mount(path: Path | str) -> bool:
-    """Whether something is mounted on this directory or file; a bind mount from the same device may be
-    missed."""
+    """Return whether this directory or file is a mount point. A bind mount from the same device may be missed."""
     try:
         here = os.lstat(path)
         above = os.lstat(Path(path).parent)
@@ -152,14 +150,14 @@ def _unescape(field: str) -> str:
 
 
 def mount_points(pid: int | None = None) -> Generator[str]:
-    """Where something is mounted for a process (None: this one), in the order in which that was done."""
+    """Yield the mount points of a process (this one if `pid` is None), in mount order."""
     with open(f"/proc/{pid or 'self'}/mountinfo", "rb") as lines:
         for line in lines:
             yield _unescape(line.split(b" ")[4].decode("utf-8", "surrogateescape"))
 
 
 def mounts_below(path: Path) -> list[str]:
-    """Mount points at `path` and below it, innermost first."""
+    """Return the mount points at and below `path`, innermost first."""
     top = str(path)
     below = [target for target in mount_points() if target == top or target.startswith(top + "/")]
     return list(reversed(below))
@@ -173,7 +171,7 @@ def unmount_below(path: Path) -> None:
 
 
 def overlay_escape(path: Path) -> str:
-    """A path as an option of overlayfs: backslash, colon and comma need a backslash each."""
+    """Escape a path for an overlayfs option: each backslash, colon and comma is prefixed with a backslash."""
     text = str(path)
     for char in ("\\", ":", ","):
         text = text.replace(char, "\\" + char)
@@ -181,11 +179,11 @@ def overlay_escape(path: Path) -> str:
 
 
 def mount_overlay(lower: Sequence[Path], upper: Path, work: Path, target: Path) -> None:
-    """Mount a writable overlay; the topmost of `lower` comes first.
+    """Mount a writable overlay. The first entry of `lower` is the topmost layer.
 
-    It is `volatile`: nothing waits for the disk, and unmounting does not sync the whole file system that
-    `upper` is on. A layer that was mounted when the machine went down must not be used again; it can be once
-    `work` was removed, which is the caller's decision."""
+    The mount is `volatile`: nothing waits for the disk, and unmounting does not sync the whole file system that holds
+    `upper`. A layer that was mounted when the machine went down cannot be mounted again until `work` is removed, which
+    is the caller's decision."""
     data = (
         f"lowerdir={':'.join(overlay_escape(path) for path in lower)},"
         f"upperdir={overlay_escape(upper)},workdir={overlay_escape(work)}"
@@ -222,8 +220,8 @@ def _openat2(base: int, path: str, flags: int) -> int:
 
 @contextmanager
 def path_in_root(root: Path, path: str, *, directory: bool = False) -> Generator[Path]:
-    """A path that reaches `path` inside `root` however its links are changed meanwhile
-    (`/proc/self/fd/N`), for the time of the block."""
+    """Yield a path (`/proc/self/fd/N`) that refers to `path` inside `root` for the duration of the block, even if
+    symlinks are changed in the meantime."""
     fd = open_in_root(root, path, os.O_PATH | (os.O_DIRECTORY if directory else 0))
     try:
         yield Path(f"/proc/self/fd/{fd}")
@@ -236,14 +234,14 @@ class _StatFs(ctypes.Structure):
 
 
 def filesystem_type(path: Path) -> int:
-    """The magic number of the file system that holds `path` (statfs(2))."""
+    """Return the magic number of the file system that holds `path` (statfs(2))."""
     buffer = _StatFs()
     _checked(_libc.statfs(os.fsencode(path), ctypes.byref(buffer)), path)
     return int(buffer.f_type) & 0xFFFFFFFF
 
 
 def verify_tmpfs(path: Path) -> None:
-    """Raise Fatal unless `path` is a tmpfs that only we can enter."""
+    """Raise Fatal unless `path` is a tmpfs that only the current user can access."""
     if filesystem_type(path) != TMPFS_MAGIC:
         raise Fatal(f"{path} is not a tmpfs: no secret is written there")
     found = path.stat()

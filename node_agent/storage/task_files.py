@@ -1,4 +1,4 @@
-"""A task's secrets and configs: files on tmpfs, below `Paths.task_run`; no secret touches a disk."""
+"""A task's secret and config files. They are written to the tmpfs below `Paths.task_run`, never to a disk."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ _MODE_MASK = 0o7777
 
 
 class TaskFiles:
-    """Writes them for the tasks of one node."""
+    """Writes the secret and config files for the tasks of one node."""
 
     def __init__(self, paths: Paths, node: Node) -> None:
-        """`node` gives templates their values."""
+        """`node` supplies the values for templates."""
         self._paths = paths
         self._node = node
 
     def write(
         self, task: Task, secrets: Mapping[str, Secret], configs: Mapping[str, Config]
     ) -> list[BindMount]:
-        """The files, and how they are mounted."""
+        """Write the task's secrets and configs, and return their mounts."""
         spec, made = task.spec.container, list[BindMount]()
         if not spec.secrets and not spec.configs:
             return made
@@ -82,8 +82,8 @@ def _file_target(where: str, reference: FileReference, name: str, base: str) -> 
 
 
 def _write(path: Path, content: bytes, reference: FileReference, where: str) -> None:
-    """A file readable by nobody until owner and mode are right; one that is there is replaced at once, so
-    that a container which has its directory mounted never misses it."""
+    """Write a file that stays private until its owner and mode are set. An existing file is replaced atomically, so a
+    container that mounts its directory never finds it missing."""
     if not (reference.uid or "0").isdecimal() or not (reference.gid or "0").isdecimal():
         raise Invalid(f"{where}: uid and gid must be numbers, not {reference.uid!r} and {reference.gid!r}")
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o755)

@@ -1,7 +1,6 @@
-"""What is mounted into a task's container: volumes, directories and files of the node, tmpfs.
+"""Prepares a container's mounts: volumes, bind mounts and tmpfs.
 
-Mounts are made by mount(2), nothing is forked.
-"""
+Mounts are made with mount(2), without a subprocess."""
 
 from __future__ import annotations
 
@@ -43,12 +42,12 @@ _FILES = _SETTINGS | {
     ".js",
     ".lua",
 }
-"""What the names of files end with."""
+"""Suffixes that suggest that a path is a file, not a directory."""
 
 
 @dataclass(slots=True)
 class _Work:
-    """What one `prepare` gathers."""
+    """The inputs and results of one `prepare` call."""
 
     task: Task
     image: ImageConfig
@@ -57,19 +56,19 @@ class _Work:
     mounts: list[BindMount] = field(default_factory=list[BindMount])
     used: list[str] = field(default_factory=list[str])
     written: list[str] = field(default_factory=list[str])
-    """Of the volumes used, those that it may write to."""
+    """The volumes in `used` that the task may write to."""
     fill: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
-    """Volumes to fill with the image's content, and from where in it."""
+    """The volumes to fill with the image's content, each with its path in the image."""
 
     @property
     def owner(self) -> str:
-        """Whose the volumes without a name are, and who counts as the user of all: the container, if it outlives the
-        task."""
+        """The id that owns the anonymous volumes and is recorded as the user of all volumes: the standalone container's
+        if there is one, otherwise the task's."""
         return self.task.layer or self.task.id
 
 
 class TaskMounts:
-    """Makes the mounts of the tasks of one node."""
+    """Prepares the mounts for the tasks of one node."""
 
     def __init__(
         self, paths: Paths, volumes: VolumeStore, uses: VolumeUses, copies: VolumeCopies, clock: Clock
@@ -84,7 +83,8 @@ class TaskMounts:
     async def make(
         self, task: Task, image: ImageConfig, lower: Path, volumes: Mapping[str, Volume]
     ) -> list[BindMount]:
-        """All but the task's secrets and configs. `lower` is the image's root, `volumes` are the cluster's."""
+        """Prepare and return the task's mounts, except secrets and configs. `lower` is the image's root, and `volumes`
+        are the cluster's volume objects."""
         work = _Work(task, image, lower, {volume.spec.name: volume for volume in volumes.values()})
         if _touches_devices(work):
             await asyncio.to_thread(self._volume_mounts, work)
@@ -154,7 +154,7 @@ class TaskMounts:
         return BindMount(source=str(source), target=target, options=(how, propagation, read_only))
 
     def _engine_socket(self, asked: Path) -> Path:
-        """What answers Docker's clients here: pyswarm, or else a Docker beside it."""
+        """Return the socket that serves the Engine API here: pyswarm's, or else that of a local Docker daemon."""
         own = self._paths.docker_socket
         if own is not None:
             return own
@@ -166,8 +166,9 @@ class TaskMounts:
         )
 
     def _in_place_of_dockers(self, asked: Path) -> Path | None:
-        """What the agent has instead of something in Docker's directory, which machines without Docker lack: the
-        volumes lie in both alike, and tools that look at them (Portainer's agent) name them there."""
+        """Map a missing path below /var/lib/docker to the agent's equivalent, or return None if there is none.
+
+        Both directories store volumes in the same layout, and tools such as Portainer's agent mount Docker's path."""
         if not asked.is_relative_to(_DOCKERS_DATA) or asked.exists():
             return None
         (self._paths.state / "volumes").mkdir(mode=0o700, exist_ok=True)
@@ -175,7 +176,8 @@ class TaskMounts:
         return own if own.exists() else None
 
     def _tmpfs(self, mount: Mount, target: str) -> BindMount:
-        """Without a mode, the tmpfs gets that of the image's directory at the target, or else 1777, as in Docker."""
+        """Return a tmpfs mount. As in Docker, its default mode is that of the image's directory at the target, or
+        1777."""
         options = ["nosuid", "nodev", "noexec"]
         if mount.tmpfs_mode:
             options.append(f"mode={mount.tmpfs_mode & _MODE_MASK:o}")
@@ -206,8 +208,10 @@ class TaskMounts:
         return BindMount(source=str(data), target=target, options=options)
 
     def _wanted(self, work: _Work, mount: Mount) -> tuple[LocalVolume, bool]:
-        """The volume, and whether its options are to count on this node whatever it has: those of the cluster's
-        volume do, and where it has none those that come with the mount. So every node mounts the same."""
+        """Return the volume to create, and whether its options override those of an existing volume on this node.
+
+        The cluster volume's options do, or without one the mount's options, so that every node mounts the same
+        thing."""
         name, now = check_name(mount.source), self._clock.now()
         known, driver = work.volumes.get(name), mount.volume_driver
         if known is not None:
@@ -229,8 +233,8 @@ class TaskMounts:
         )
 
     async def _fill_once(self, name: str, lower: Path, target: str) -> None:
-        """Fill a volume; tasks that want the same one meanwhile wait for the same copy. A cancelled task
-        leaves the copy running: others may need it, and a thread cannot be stopped."""
+        """Copy the image's content into a volume; concurrent tasks wait for the same copy. Cancelling a task leaves the
+        copy running, because other tasks may need it and a thread cannot be stopped."""
         if name not in self._filling.keys and not self._volumes.needs_filling(name):
             return
         try:
@@ -241,8 +245,9 @@ class TaskMounts:
             ) from error
 
     def _subpaths(self, work: _Work) -> None:
-        """Bind each subpath of a volume, or of an image (which is a bind by now), to a place of ours, by descriptor: a
-        link that a container puts into the volume meanwhile cannot lead out of it."""
+        """Bind each subpath of a volume or image (already converted to a bind) to a directory of the agent.
+
+        The bind uses a file descriptor, so a symlink that a container creates meanwhile cannot escape the volume."""
         for number, mount in enumerate(work.task.spec.container.mounts):
             if mount.type in ("volume", "bind") and mount.volume_subpath:
                 made = work.mounts[number]
@@ -257,7 +262,7 @@ class TaskMounts:
                 work.mounts[number] = BindMount(source=str(place), target=made.target, options=made.options)
 
     def _shared_memory(self, task: Task) -> BindMount:
-        """/dev/shm where other containers can have it too: made by the runtime, it would be this one's alone."""
+        """Mount a /dev/shm that other containers can share. One created by the runtime would be private."""
         place = self._paths.shm(task.id)
         if not mounts.is_mount(place):
             place.mkdir(parents=True, exist_ok=True)
@@ -268,7 +273,7 @@ class TaskMounts:
 
 
 def _touches_devices(work: _Work) -> bool:
-    """Whether a mount may block: a volume of NFS and the like."""
+    """Return whether mounting may block because a volume has driver options, such as an NFS volume."""
     drivers = [mount.volume_driver for mount in work.task.spec.container.mounts]
     return any(driver and driver.options for driver in drivers) or any(
         volume.spec.driver.options for volume in work.volumes.values()
@@ -276,8 +281,9 @@ def _touches_devices(work: _Work) -> bool:
 
 
 def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
-    """Whether a path that is not there was to be a file, so that a folder in its place would do harm: the image has a
-    file at the mount's target, or both are named as files are."""
+    """Return whether a missing bind source was meant to be a file, so that creating a directory would do harm.
+
+    That is assumed if the image has a file at the target, or if source and target have the same file suffix."""
     if source.suffix in _FILES and source.suffix == Path(target).suffix:
         return True
     try:
@@ -288,7 +294,7 @@ def _meant_as_file(source: Path, target: str, lower: Path) -> bool:
 
 
 def _target(where: str, target: str) -> str:
-    """A mount's place in the container: absolute, without `..`, not the root."""
+    """Validate and normalize a mount target: it must be absolute, contain no `..`, and not be the root."""
     if not target.startswith("/"):
         raise Invalid(f"{where}: invalid mount target, must be an absolute path in the container: {target!r}")
     if ".." in target.split("/"):
@@ -300,7 +306,7 @@ def _target(where: str, target: str) -> str:
 
 
 def clean_path(path: str) -> str:
-    """An absolute path without doubled slashes; normpath alone keeps two at the start."""
+    """Return the normalized absolute path. normpath by itself would keep two leading slashes."""
     return "/" + posixpath.normpath("/" + path).strip("/")
 
 

@@ -1,8 +1,7 @@
-"""Where tasks find their files: a root, and all that is mounted into it.
+"""Storage for tasks: the root file system and everything mounted into it.
 
-The writable layers are those of `node_agent.storage.layers`; what is mounted is told by
-`node_agent.storage.task_mounts` and `node_agent.storage.task_files`.
-"""
+Writable layers come from `node_agent.storage.layers`, and mounts from `node_agent.storage.task_mounts` and
+`node_agent.storage.task_files`."""
 
 from __future__ import annotations
 
@@ -29,14 +28,14 @@ from pyswarm.errors import Conflict, NotFound
 from pyswarm.objects import Config, Node, Secret, Task, Volume
 
 _STRAY = 3600.0
-"""Seconds after which the files of a container that was never started, and is gone, may go as well."""
+"""Minimum age, in seconds, for deleting the files of a removed container that was never started."""
 
 
 class Storage:
-    """StoragePort on this machine's kernel."""
+    """The real implementation of StoragePort."""
 
     def __init__(self, paths: Paths, node: Node, clock: Clock | None = None) -> None:
-        """`node` gives templates in secrets and configs their values."""
+        """`node` supplies the values for templates in secrets and configs."""
         self._paths = paths
         self._clock = clock or SystemClock()
         self._volumes = VolumeStore(paths.state / "volumes")
@@ -81,7 +80,7 @@ class Storage:
         return (found.uid, found.gid, extra), _home(found.uid, passwd)
 
     async def release(self, task_id: str, *, keep_layer: bool) -> None:
-        """See StoragePort. Anonymous volumes go with the layer; named ones stay."""
+        """See StoragePort. Anonymous volumes are removed with the layer; named volumes are kept."""
         await asyncio.to_thread(self._release, task_id, keep_layer)
 
     async def forget(self, task_id: str) -> None:
@@ -89,7 +88,7 @@ class Storage:
         await asyncio.to_thread(self._forget, task_id)
 
     async def known(self) -> Sequence[str]:
-        """See StoragePort. Without containers that were never started: no task speaks for them."""
+        """See StoragePort. Containers that were never started are left out, because they have no task."""
         found = set[str]()
         for base in (self._paths.state / "tasks", self._paths.run / "tasks"):
             with suppress(FileNotFoundError):
@@ -105,13 +104,14 @@ class Storage:
         return self._layers.sizes()
 
     async def forget_unused(self, containers: Collection[str]) -> None:
-        """Forget those of the containers that were never started; tasks speak for the others."""
+        """Delete the files of the given containers that were never started. The others are cleaned up with their
+        tasks."""
         for owner in set(self._layers.unused()) & set(containers):
             await self.forget(owner)
 
     async def forget_strays(self, known: Collection[str]) -> None:
-        """Forget the containers that were never started and are not known any more, but for new ones: they may have
-        been made since somebody looked."""
+        """Delete the files of never-started containers that are not in `known`. Recent ones are kept, because they may
+        have been created after the caller built its list."""
         old = self._clock.now() - _STRAY
         await self.forget_unused(self._layers.gone(known, old))
 
@@ -130,7 +130,7 @@ class Storage:
         for name in ("mounts", "secrets", "files"):
             shutil.rmtree(run / name, ignore_errors=True)
         if owner != task_id or keep_layer:
-            # The container goes on having its volumes; what is mounted from elsewhere need not be there meanwhile.
+            # The container keeps its volumes, but external ones can be unmounted while it is not running.
             if last:
                 self._let_go(owner, self.uses.names_of(owner), True)
             return
@@ -140,7 +140,7 @@ class Storage:
         self._let_go(task_id, used, False)
 
     def _let_go(self, task_id: str, used: Sequence[str], keep_layer: bool) -> None:
-        """Remove the task's anonymous volumes; unmount those from elsewhere that nobody uses now."""
+        """Remove the task's anonymous volumes, and unmount external volumes that no other task uses."""
         if not used:
             return
         self.copies.let_go(used, task_id)
@@ -154,7 +154,7 @@ class Storage:
                     self._volumes.detach(name)
 
     def _discard(self, name: str, task_id: str) -> None:
-        with suppress(Conflict):  # another container has mounted it by its name: it stays until it is pruned
+        with suppress(Conflict):  # Another container has mounted it by name, so it stays until it is pruned.
             self.uses.discard(name, "its container was removed", owner=task_id)
 
     def _forget(self, task_id: str) -> None:

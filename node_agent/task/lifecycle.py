@@ -208,17 +208,17 @@ def health_start(now: float) -> Health:
 
 
 def grace(policy: HealthPolicy) -> float:
-    """Seconds from the start in which a failed probe does not count: the start period; where there is none,
-    the time before Docker would have probed at all."""
+    """Return the seconds after the start during which a failed probe does not count. This is the start period or, if
+    there is none, the time before Docker would run its first probe."""
     return policy.start_period or policy.interval
 
 
 def next_probe(policy: HealthPolicy, health: Health) -> float:
-    """When the next probe is due.
+    """Return the time at which the next probe is due.
 
-    As Docker: every `interval`; within the start period every `start_interval` until it was healthy once.
-    Beyond Docker: before the first regular probe there are early ones that can only tell good news, so that
-    a service whose check passes at once does not wait 30 s to be let in."""
+    As in Docker, probes run every `interval`, and during the start period every `start_interval` until one succeeds.
+    Unlike Docker, extra probes run before the first regular one. Their failures are ignored; they keep a service that
+    is healthy immediately from waiting 30 s for traffic."""
     end = health.started_at + grace(policy)
     if health.state != "starting" or health.last_at >= end:
         return health.last_at + policy.interval
@@ -232,7 +232,7 @@ def next_probe(policy: HealthPolicy, health: Health) -> float:
 def observe(
     policy: HealthPolicy, health: Health, code: int, output: str, began: float, ended: float
 ) -> Health:
-    """The state after a probe that ran from `began` to `ended`."""
+    """Return the health state after a probe that ran from `began` to `ended`."""
     seen = replace(
         health, probes=health.probes + 1, last_at=ended, output=output[:OUTPUT_LIMIT], exit_code=code
     )
@@ -250,7 +250,7 @@ def unhealthy_error(health: Health) -> Reason:
 
 
 def waiting_message(policy: HealthPolicy, health: Health) -> str:
-    """What `ps` shows while a container is not healthy yet."""
+    """Return the message that `ps` shows while a container is not healthy yet."""
     if not health.probes:
         return "starting container, waiting for the first health check"
     said = " ".join(health.output.split())[:120]

@@ -1,4 +1,4 @@
-"""`docker run --link`: names and variables by which a container finds another one; pure."""
+"""Pure functions for `docker run --link`: the host names and variables that point to a linked container."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from pyswarm.objects import Task
 
 
 def alias_of(link: str) -> str:
-    """Of `CONTAINER:ALIAS`."""
+    """Return the alias of a `CONTAINER:ALIAS` link."""
     return link.rpartition(":")[2].rpartition("/")[2]
 
 
 def address(mine: Task, other: Task) -> str:
-    """Where one task finds another: on a network that both are on; "" if there is none."""
+    """Return the address of `other` on a network that both tasks share, or "" if there is none."""
     networks = {each.network_id for each in mine.networks}
     shared = [each for each in other.networks if each.network_id in networks]
     return next((text.partition("/")[0] for each in shared for text in each.addresses), "")
 
 
 def host(link: str, other: Task, address: str) -> str:
-    """The line of /etc/hosts."""
+    """Return the /etc/hosts line for a link."""
     names = dict.fromkeys((alias_of(link), other.service_name, other.short_id))
     return f"{address} {' '.join(names)}"
 
 
 def variables(link: str, mine: Task, other: Task, image: ImageConfig | None, address: str) -> Sequence[str]:
-    """What old images look for: where the other one's ports are, and how it was set up."""
+    """Return Docker's legacy link variables, which describe the linked container's ports and environment."""
     alias = alias_of(link)
     prefix = alias.upper().replace("-", "_")
     found = [f"{prefix}_NAME=/{mine.service_name}/{alias}"]

@@ -14,8 +14,8 @@ from pyswarm.objects import Task, TaskState
 from pyswarm.status import restarts
 
 SHORTEST_WAIT = 5.0
-"""Seconds that the managers have to come back, even if the restart delay is shorter. This outlasts a leader election
-and an agent's first registration."""
+"""Minimum seconds to wait for the managers, even if the restart delay is shorter. This outlasts a leader election and
+an agent's first registration."""
 
 
 def restart_delay(task: Task, state: TaskState, crashes: int) -> float | None:
@@ -45,7 +45,7 @@ class ManagerLink:
         self._heard = asyncio.Event()
 
     def heard(self) -> None:
-        """Note that a manager has answered."""
+        """Record that a manager has responded."""
         self._heard.set()
         self._heard = asyncio.Event()
 

@@ -1,4 +1,4 @@
-"""What a container is made from: its image, root, mounts, names and network, and what it shares with others."""
+"""Prepares a container's inputs: its image, root file system, mounts, host name, network and shared namespaces."""
 
 from __future__ import annotations
 
@@ -17,21 +17,22 @@ from pyswarm.specs import ContainerSpec, GenericResource
 from pyswarm.validation.templating import expand_container
 
 JOINING = ("service:", "container:")
-"""How a mode begins that shares another container's namespace."""
+"""Prefixes of the modes that share another container's namespace."""
 
 
 class Preparation:
-    """Of one task."""
+    """Prepares the container of one task."""
 
     def __init__(self, context: NodeContext) -> None:
         self._context = context
         self._dependencies = context.dependencies
         self.lender: RunningTask | None = None
-        """Of the task whose network this one shares."""
+        """The task whose network namespace this task shares."""
 
     def asked(self, task: Task) -> tuple[Task, Sequence[str]]:
-        """The task with its templates filled in and its links resolved, and variables for them. Raises Invalid for what
-        this agent cannot do."""
+        """Return the task with its templates expanded and its links resolved, and the links' environment variables.
+
+        Raises Invalid for settings that this agent does not support."""
         spec = expand_container(task, self._context.node)
         task, variables = replace(task, spec=replace(task.spec, container=spec)), ()
         if task.layer:
@@ -40,8 +41,10 @@ class Preparation:
         return task, variables
 
     def linked(self, task: Task) -> tuple[Task, Sequence[str]]:
-        """On the usual network, where containers have no names: with those of the containers that it is linked to, as
-        they are now, and the variables that tell of them. Elsewhere the resolver knows the links."""
+        """Return the task with host entries for its links, and the links' environment variables.
+
+        This applies only on the default bridge network, which has no DNS names for containers. On other networks the
+        DNS resolver handles links."""
         if not task.spec.container.links or not self._on_usual_network(task):
             return task, ()
         spec, hosts, variables = task.spec.container, list[str](), list[str]()
@@ -59,13 +62,15 @@ class Preparation:
         return all(known[each.network_id].network.spec.name == "bridge" for each in task.networks)
 
     def begun_on(self, task: Task) -> ContainerSpec:
-        """With the image that the container's files lie on, should they be there: its name may mean another by now."""
+        """Return the container spec, pinned to the image under its writable layer if that exists. The image's tag may
+        have moved since the layer was created."""
         spec = task.spec.container
         known = self._context.storage.layer_image(task.layer) if task.layer else ""
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec
 
     async def with_image_mounts(self, task: Task, use: Callable[[str], None]) -> Task:
-        """Mounts of type `image` as read-only binds of the image's mount; `use` hears each image's id."""
+        """Replace mounts of type `image` with read-only binds of the mounted image. Calls `use` with each image's
+        id."""
         spec, images = task.spec.container, self._context.images
         if not any(mount.type == "image" for mount in spec.mounts):
             return task
@@ -81,7 +86,7 @@ class Preparation:
         return replace(task, spec=replace(task.spec, container=replace(spec, mounts=tuple(mounts))))
 
     async def launch(self, task: Task, image: ImageConfig, variables: Sequence[str]) -> Launch:
-        """With its root and its network made."""
+        """Set up the task's root file system and network, and return its `Launch`."""
         context = self._context
         (root, mounts), (netns_of, network_mounts) = await both(
             self._root(task, image), self._namespace(task)
@@ -101,7 +106,8 @@ class Preparation:
         )
 
     def _named_like(self, task: Task) -> Task:
-        """Whose host name it has: on another container's network that one's, as /etc/hostname says."""
+        """Return the task that determines the host name. With a shared network it is the owner, to match
+        /etc/hostname."""
         return self.lender.task if self.lender is not None and not task.spec.container.hostname else task
 
     async def _root(self, task: Task, image: ImageConfig) -> tuple[Any, Sequence[BindMount]]:
@@ -112,8 +118,8 @@ class Preparation:
         )
 
     async def _namespace(self, task: Task) -> tuple[str, Sequence[BindMount]]:
-        """Give the task its network; returns the id of the task whose namespace it uses, "" for the host's, and the
-        files that tell it of the network."""
+        """Attach the task to its network. Returns the id of the task whose namespace it uses ("" for the host's), and
+        the mounts for hosts, hostname and resolv.conf."""
         mode = task.spec.container.network_mode
         if mode.startswith(JOINING):
             self.lender = self._dependencies.owner(mode)
@@ -122,7 +128,8 @@ class Preparation:
         return "" if mode == "host" else owner.id, mounts
 
     def with_others(self, launch: Launch, spec: ContainerSpec) -> Launch:
-        """With the namespaces of other containers that it shares, as they are now: those may have been restarted."""
+        """Return `launch` with the namespaces that it shares with other containers. They are looked up on each call,
+        because those containers may have restarted."""
         joined, shared = dict[str, Path](), list[BindMount]()
         for kind, mode in (("pid", spec.pids_mode), ("ipc", spec.ipc_mode), ("uts", spec.uts_mode)):
             if mode.startswith(JOINING):
@@ -143,8 +150,8 @@ class Preparation:
 def _merge_mounts(
     own: Sequence[BindMount], network: Sequence[BindMount], *, read_only: bool
 ) -> tuple[BindMount, ...]:
-    """The task's mounts, then hosts, hostname and resolv.conf unless the task brings its own; as writable as its
-    root."""
+    """Return the task's mounts, followed by hosts, hostname and resolv.conf unless the task mounts its own. These three
+    are read-only if the root is."""
     targets = {mount.target for mount in own}
     more = [mount for mount in network if mount.target not in targets]
     if read_only:
@@ -153,7 +160,7 @@ def _merge_mounts(
 
 
 def hostname(task: Task, node: Node) -> str:
-    """What a container is called: as asked, else its id's beginning; on the host's network the host's."""
+    """Return the container's host name: the spec's, else the node's on the host network, else the short task id."""
     spec = task.spec.container
     if spec.hostname:
         return spec.hostname
@@ -161,7 +168,7 @@ def hostname(task: Task, node: Node) -> str:
 
 
 def generic_resources(assigned: Sequence[GenericResource]) -> tuple[str, ...]:
-    """The variables by which a task learns of its generic resources: `DOCKER_RESOURCE_GPU=uuid1,uuid2`."""
+    """Return the environment variables for a task's generic resources, such as `DOCKER_RESOURCE_GPU=uuid1,uuid2`."""
     values: dict[str, list[str]] = {}
     for resource in assigned:
         name = f"DOCKER_RESOURCE_{resource.kind.upper()}"
@@ -170,8 +177,8 @@ def generic_resources(assigned: Sequence[GenericResource]) -> tuple[str, ...]:
 
 
 def refuse_unsupported(spec: ContainerSpec) -> None:
-    """Invalid for what no part of this agent can do: better a task REJECTED with the reason than a setting
-    ignored."""
+    """Raise Invalid for settings that this agent does not support, so that the task is rejected with a reason instead
+    of running without them."""
     if spec.volumes_from:
         raise Invalid("volumes_from is not supported: mount the same named volume in both services")
     if spec.links:

@@ -1,4 +1,4 @@
-"""Whether the server in a container takes connections yet: clients are led to a new task from then on."""
+"""Detects when a container's server accepts connections. A new task receives traffic only from then on."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from pathlib import Path
 from pyswarm.objects import Task
 
 _LISTENING, _NOT_CONNECTED = "0A", "07"
-"""Of the kernel's socket states (include/net/tcp_states.h): a server's, of TCP and of UDP."""
+"""Kernel socket states (include/net/tcp_states.h) of a TCP server and of a UDP server."""
 _LOOPBACK = ("0100007F", "00000000000000000000000001000000")
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.01, 0.25
 
@@ -21,15 +21,17 @@ PUBLISHED_PATIENCE, EXPOSED_PATIENCE = 5.0, 1.0
 
 @dataclass(frozen=True, slots=True)
 class ReadinessProbe:
-    """What a server is expected to open, and how many seconds are given to it."""
+    """The ports that a server is expected to open, and how many seconds to wait for them."""
 
     ports: frozenset[int]
     seconds: float
 
 
 def readiness(task: Task, exposed: Iterable[str]) -> ReadinessProbe | None:
-    """The TCP ports that people publish of a service's task. Else, and not for long, those that its image exposes
-    (`80/tcp`): workers often run the image of a server. None where nobody is led to the task."""
+    """Return the readiness probe for a service's task, or None if the task receives no traffic.
+
+    It waits for the published TCP ports. Without any, it waits for the image's exposed ports (`80/tcp`), but only
+    briefly, because background workers often run a server's image."""
     if not task.networks or not task.service_id or task.job_iteration is not None:
         return None
     if published := frozenset(port.target_port for port in task.endpoint.ports if port.protocol == "tcp"):
@@ -40,8 +42,8 @@ def readiness(task: Task, exposed: Iterable[str]) -> ReadinessProbe | None:
 
 
 async def opened(pid: int, readiness: ReadinessProbe) -> None:
-    """Wait until somebody listens at one of the ports in the process's network namespace, or the time is up: the
-    server may have been told to use another."""
+    """Wait until one of the ports is listening in the process's network namespace, or until the time is up. The server
+    may be configured to use a different port."""
     pause = _FIRST_PAUSE
     with suppress(TimeoutError):
         async with asyncio.timeout(readiness.seconds):
@@ -51,7 +53,7 @@ async def opened(pid: int, readiness: ReadinessProbe) -> None:
 
 
 def listens(pid: int, ports: Collection[int]) -> bool:
-    """Also where that cannot be told: the process has ended."""
+    """Return whether one of the ports is listening. Also returns True if that is unknown because the process exited."""
     for family in ("tcp", "tcp6"):
         try:
             if not open_ports(Path(f"/proc/{pid}/net/{family}").read_text()).isdisjoint(ports):
@@ -65,7 +67,7 @@ def listens(pid: int, ports: Collection[int]) -> bool:
 
 
 def open_ports(sockets: str) -> frozenset[int]:
-    """Where servers can be reached from outside, by what the kernel lists (/proc/net/tcp, tcp6, udp and udp6)."""
+    """Return the server ports not bound to loopback in a kernel socket list (/proc/net/tcp, tcp6, udp or udp6)."""
     found: set[int] = set()
     for line in sockets.splitlines()[1:]:
         _, local, _, state, *_ = line.split()

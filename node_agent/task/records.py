@@ -1,10 +1,9 @@
-"""What an agent remembers across its own death, and what it must not remember across the machine's.
+"""The agent's records of its tasks. They survive an agent restart, but most must not survive a reboot.
 
-On the tmpfs (`Paths.run/agent`), since they may hold secrets: the assigned tasks with their last status, and
-the rest of the assignment. They are gone after a reboot, as the containers are. On disk
-(`Paths.task_state(id)/status`): that a task's container was about to start, and how it ended; so that a
-task that ran before a reboot is reported as failed and not run a second time.
-"""
+The assigned tasks, their last statuses and the rest of the assignment may contain secrets, so they are kept on the
+tmpfs (`Paths.run/agent`). Like the containers, they are gone after a reboot. The disk (`Paths.task_state(id)/status`)
+records only that a task was starting and how it ended, so that a task that ran before a reboot is reported as failed
+instead of being run again."""
 
 from __future__ import annotations
 
@@ -27,19 +26,19 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Remembered:
-    """One task as the former agent left it."""
+    """A task as recorded by the previous agent."""
 
     task: Task
     status: TaskStatus
     image_ids: tuple[str, ...] = ()
-    """Its own image's, then those of images mounted as volumes."""
+    """The id of the task's image, followed by those of images mounted as volumes."""
     untouched: bool = False
-    """The former agent had done nothing for it: how far it is was known before the machine was started."""
+    """The previous agent took no step for this task, so its status dates from before the last boot."""
 
 
 def _read(path: Path, cls: type[_T]) -> _T | None:
-    """None for a file that is missing or damaged; the latter is logged: the managers know better anyhow. One that
-    cannot be read now is neither, and is raised: its task would be taken for one that nobody asked for."""
+    """Read a record. Returns None if the file is missing or damaged; damage is only logged, because the managers have
+    the task's state anyway. Other read errors are raised, or the task would be mistaken for an unassigned one."""
     try:
         data = path.read_bytes()
     except FileNotFoundError:
@@ -52,8 +51,9 @@ def _read(path: Path, cls: type[_T]) -> _T | None:
 
 
 def _write(path: str, data: bytes) -> None:
-    """Atomic: a reader, and a successor after kill -9, sees the old content or the new. Plain `os` calls:
-    this is done six times for each task that starts, and pathlib would cost more than the file system."""
+    """Write a file atomically, so that a reader, or the next agent after kill -9, sees the old or the new content.
+
+    Uses plain `os` calls: this runs six times per task start, and pathlib would cost more than the I/O."""
     fresh = path + ".new"
     flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC
     try:
@@ -69,16 +69,16 @@ def _write(path: str, data: bytes) -> None:
 
 
 class Records:
-    """The files of one agent. Saving never fails: what cannot be written is logged, and kept for `catch_up`."""
+    """One agent's record files. Saving never raises: a failed write is logged and retried by `catch_up`."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
         self._home = paths.run / "agent"
         self._missed: dict[str, bytes] = {}
-        """By file."""
+        """The data of failed writes, by path."""
 
     def _keep(self, path: str, data: bytes) -> None:
-        """Write what is nice to have: a full disk must not keep tasks from ending."""
+        """Write a file on a best-effort basis: a full disk must not prevent tasks from stopping."""
         try:
             _write(path, data)
             self._missed.pop(path, None)
@@ -87,7 +87,7 @@ class Records:
             _log.warning("cannot write %s, a successor of this agent would miss it: %s", path, error)
 
     def catch_up(self) -> None:
-        """Write what could not be written when it was new."""
+        """Retry the writes that failed earlier."""
         for path, data in list(self._missed.items()):
             self._keep(path, data)
 
@@ -98,28 +98,28 @@ class Records:
         return f"{self._paths.task_state(task_id)}/status"
 
     def save_task(self, task: Task) -> None:
-        """On tmpfs only: its environment may hold passwords."""
+        """Save a task, only on the tmpfs because its environment may contain passwords."""
         self._keep(self._file(task.id, "task"), wire.to_bytes(task))
 
     def save_status(self, task_id: str, status: TaskStatus) -> None:
-        """Every change on tmpfs; the start and the end on disk too."""
+        """Save a status on the tmpfs. STARTING and terminal statuses are also saved on disk."""
         data = wire.to_bytes(status)
         self._keep(self._file(task_id, "status"), data)
         if status.state == TaskState.STARTING or terminal(status.state):
             self._keep(self._on_disk(task_id), data)
 
     def save_images(self, task_id: str, image_ids: Sequence[str]) -> None:
-        """Which images the task's root and mounts are from."""
+        """Save the ids of the images that the task's root and mounts come from."""
         self._keep(self._file(task_id, "images"), " ".join(image_ids).encode())
 
     def forget(self, task_id: str) -> None:
-        """Drop the task's files on tmpfs; those on disk go with the task's directory."""
+        """Delete the task's files on the tmpfs. Those on disk are deleted with the task's directory."""
         self._missed = {path: data for path, data in self._missed.items() if task_id not in path}
         for kind in ("task", "status", "images"):
             Path(self._file(task_id, kind)).unlink(missing_ok=True)
 
     def load(self) -> Mapping[str, Remembered]:
-        """All tasks of the former agent, by id in sorted order."""
+        """Return all tasks that the previous agent recorded, sorted by id."""
         found: dict[str, Remembered] = {}
         with suppress(FileNotFoundError):
             for path in sorted(self._home.glob("*.task")):
@@ -141,13 +141,13 @@ class Records:
         )
 
     def status_on_disk(self, task_id: str) -> TaskStatus | None:
-        """The start or the end of a task that this machine has had, perhaps before a reboot."""
+        """Return the task's STARTING or terminal status from disk, which may date from before a reboot."""
         return _read(Path(self._on_disk(task_id)), TaskStatus)
 
     def save_assignment(self, assignment: Assignments) -> None:
-        """Secrets, configs, volumes, network tables and ports (no tasks), on tmpfs."""
+        """Save the secrets, configs, volumes, network tables and ports (but no tasks) on the tmpfs."""
         self._keep(f"{self._home}/assignment", wire.to_bytes(assignment))
 
     def load_assignment(self) -> Assignments | None:
-        """What `save_assignment` kept."""
+        """Return the assignment that `save_assignment` stored."""
         return _read(self._home / "assignment", Assignments)

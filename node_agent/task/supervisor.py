@@ -1,9 +1,8 @@
-"""One task on this node: what walks it through its states, from its acceptance to its end.
+"""The supervisor, which drives one task on this node through its states, from ACCEPTED to a terminal state.
 
-A supervisor answers for its task whatever happens: each step (`node_agent.task.lifecycle` says which) succeeds, fails
-the task with the reason, or is broken off by a wish to stop. What it needs is remembered on the tmpfs, so that an agent
-that was killed goes on where it was.
-"""
+`node_agent.task.lifecycle` chooses each step. A step succeeds, fails the task with a reason, or is cancelled by a stop
+request; errors never escape the supervisor. Progress is recorded on the tmpfs, so that a restarted agent resumes where
+the previous one stopped."""
 
 from __future__ import annotations
 
@@ -33,14 +32,14 @@ from pyswarm.status.reasons import reason
 _log = logging.getLogger(__name__)
 
 DEFAULT_GRACE = 10.0
-"""Seconds between the stop signal and SIGKILL (Docker's)."""
+"""Seconds between the stop signal and SIGKILL (Docker's default)."""
 
 _BUSY_PAUSE = 0.01
-"""Seconds between the first two looks at whether a task that is to stop still serves somebody."""
+"""Initial interval, in seconds, for checking whether a stopping task still has clients."""
 AS_IT_SAYS = Stopping()
-"""As the container's spec has it."""
+"""No overrides: stop the container as its spec specifies."""
 _SLOW_PULL = 0.3
-"""Seconds after which a task that waits for its image says so."""
+"""Seconds after which a task that is waiting for its image reports the pull in its status."""
 
 
 class _Failed(PyswarmError):
@@ -52,7 +51,7 @@ class _Failed(PyswarmError):
 
 
 class Supervisor:
-    """One task here. `run` alone changes `status` and `container`, but for a pause."""
+    """Supervises one task on this node. Apart from pausing, only `run` changes `status` and `container`."""
 
     def __init__(
         self,
@@ -67,8 +66,8 @@ class Supervisor:
         image_ids: tuple[str, ...] = (),
         image: ImageConfig | None = None,
     ) -> None:
-        """`lost`: it had started before this machine (or its tmpfs) went down, and will not run again. `clean`:
-        container and namespace are gone. `reported`: the managers were told of its end."""
+        """`lost`: the task started before this machine (or its tmpfs) went down, and will not run again. `clean`: its
+        container and namespace are gone. `reported`: its terminal status was reported to the managers."""
         self.task = task
         self.status = status
         self.container: lifecycle.Container = container
@@ -77,11 +76,11 @@ class Supervisor:
         """The task is not assigned any more."""
         self.reported = reported
         self.image_ids = image_ids
-        """Ids of the images that it is mounted from: its own, then those mounted as volumes."""
+        """Ids of the images that the task has mounted: its own, then those mounted as volumes."""
         self.walk: asyncio.Task[None] | None = None
-        """Where `run` is at work, or was."""
+        """The asyncio task that is running, or last ran, `run`."""
         self.released = asyncio.Event()
-        """Set when no other node sends to it any more."""
+        """Set when no other node sends traffic to the task any more."""
         self._paths, self._node = context.paths, context.node
         self._clock, self._options = context.clock, context.options
         self._runtime, self._images = context.runtime, context.images
@@ -96,26 +95,26 @@ class Supervisor:
         self._taken_down = clean
         """Whether container and namespace are gone."""
         self.image = image
-        """What it runs; None before that is known."""
+        """The task's image; None until it is known."""
         self._launch: Launch | None = None
         self._changed = asyncio.Event()
         self._moving = asyncio.Event()
-        """Set while its processes are not frozen."""
+        """Set while the container is not paused."""
         if not status.paused:
             self._moving.set()
         self.health = ContainerHealth(context.runtime, context.clock, task.id)
         self._work: asyncio.Future[None] | None = None
-        """The step being taken, if it may be broken off by a wish to stop."""
+        """The current step, if a stop request may cancel it."""
         self.gone = asyncio.Event()
-        """Set when its container has ended, and with it the network that it may have shared."""
+        """Set when the container has exited, which also ends any network that it shared with other tasks."""
         self._again = asyncio.Event()
-        """Set when its process is to be started anew."""
+        """Set when a restart of the container's process is requested."""
         self._restarting: asyncio.Future[None] | None = None
-        """Who asked for that waits for this."""
+        """The future that callers of `restart` wait for."""
         self._restart_how = AS_IT_SAYS
         self.how_to_stop = AS_IT_SAYS
         self.connected = frozenset(each.network_id for each in task.networks)
-        """The networks that it has links to."""
+        """The ids of the networks that the container is currently connected to."""
 
     @property
     def id(self) -> str:
@@ -123,7 +122,7 @@ class Supervisor:
 
     @property
     def grace(self) -> float:
-        """Seconds from the stop signal to SIGKILL, by its spec."""
+        """Seconds from the stop signal to SIGKILL, according to the task's spec."""
         said = self.task.spec.container.stop_grace_period
         return DEFAULT_GRACE if said is None else said
 
@@ -133,17 +132,17 @@ class Supervisor:
 
     @property
     def running(self) -> bool:
-        """Whether its container has started, and has neither ended nor is to end."""
+        """Whether the container has started, has not exited, and has not been told to stop."""
         return self.container == "started" and not self.stopping and not terminal(self.status.state)
 
     def notice(self) -> None:
-        """What is wanted may have changed."""
+        """Signal that the desired state may have changed."""
         self._changed.set()
         if self.stopping and self._work is not None:
             self._work.cancel()
 
     async def run(self) -> None:
-        """Walk the task from where it is to its end, and clear away all but its record."""
+        """Drive the task from its current state to a terminal one, then clean up everything except its record."""
         while (step := self._next_step()) is not Step.CLEAN:
             try:
                 await self._take(step)
@@ -151,7 +150,7 @@ class Supervisor:
                 self._fail(failure.why)
             except PyswarmError as error:
                 self._fail(reason(external.start_error(str(error)), detail=error))
-            except Exception as error:  # a supervisor answers for its task, whatever happened
+            except Exception as error:  # any error fails only this task
                 if lacking(error):
                     await self._lacks(step, error)
                     continue
@@ -160,8 +159,10 @@ class Supervisor:
         await self._clean()
 
     async def _lacks(self, step: Step, error: Exception) -> None:
-        """The machine had no more of something: that is no fault of a container that runs, or is to be stopped, and the
-        step is taken again. One that has not started fails, so that another node may have it."""
+        """Handle a step that failed because the machine ran out of a resource.
+
+        For a started container the step is retried after a pause. A task that has not started fails, so that it can be
+        scheduled on another node."""
         _log.warning("task %s: %s: the node lacks something: %s", self.id, step.value, error)
         if self.container == "started":
             await asyncio.sleep(self._options.lack_pause)
@@ -190,7 +191,7 @@ class Supervisor:
             self._fail(reason(Code.CONTAINER_LOST))
 
     async def _breakable(self, work: Coroutine[Any, Any, None]) -> None:
-        """Take a step that a wish to stop breaks off. A cancellation of the supervisor itself goes on."""
+        """Run a step that a stop request may cancel. Cancellation of the supervisor itself still propagates."""
         async with run_concurrently(work) as (step,):
             self._work = step
             await until_first(step)
@@ -199,9 +200,10 @@ class Supervisor:
             step.result()
 
     def _set(self, state: TaskState, **changes: Any) -> None:
-        """Change the status, remember it, report it. The state never goes back. An end is reported by
-        `_clean`, when container, namespace and ports are gone; it is remembered here, before the container
-        that knows of it is removed."""
+        """Update, save and report the status. The state never goes backwards.
+
+        A terminal status is only saved here, before the container that holds the exit code is removed. `_clean` reports
+        it once the container, namespace and ports are gone."""
         goes_on = state == self.status.state and changes.keys() == {"paused"}
         since = self.status.timestamp if goes_on else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)
@@ -219,7 +221,7 @@ class Supervisor:
         self._set(TaskState.READY, message="prepared", image_id=image.id, image_volumes=tuple(image.volumes))
 
     async def _prepare_launch(self) -> ImageConfig:
-        """Set up all that the container is created from, and return its image. Safe to repeat."""
+        """Set up everything needed to create the container, and return its image. Safe to repeat."""
         task, variables = self._preparation.asked(self.task)
         image = await self._have_image(self._preparation.begun_on(task), task.spec.registry_auth)
         self.image = image
@@ -235,7 +237,7 @@ class Supervisor:
         self.image_ids = (*self.image_ids, image_id)
 
     async def _have_image(self, spec: ContainerSpec, auth: str) -> ImageConfig:
-        """Have the image; a pull that takes its time is shown to people."""
+        """Make sure that the image is present. A slow pull is shown in the task's status."""
         async with run_concurrently(self._images.ensure(spec.image, spec.pull_policy, auth)) as (having,):
             await until_first(having, timeout=_SLOW_PULL)
             if not having.done():
@@ -246,7 +248,8 @@ class Supervisor:
                 raise _Failed(reason(external.pull_error(str(error)), detail=error)) from error
 
     async def _hold(self) -> None:
-        """Wait for the word to start, with the container made: that is most of the work of a start."""
+        """Wait until the task may start. The container is created in advance, because that is most of a start's
+        work."""
         if self.container == "absent" and lifecycle.starts_soon(self.task, self._clock.now()):
             await self._breakable(self._make_ahead())
         self._changed.clear()
@@ -278,7 +281,7 @@ class Supervisor:
             except Conflict as error:
                 raise _Failed(reason(Code.PORT_IN_USE, detail=error)) from error
             pid = await self._runtime.create(self._others_joined())
-            # Within the same turn: at the end of the queue it would wait for all the others to be made.
+            # Start without releasing the slot; otherwise the task would queue behind the creation of all the others.
             started_at = None if self.task.spec.container.attach_first else await self._let_run()
         if started_at is None:
             await self._attached()
@@ -300,7 +303,8 @@ class Supervisor:
         )
 
     async def _let_run(self) -> float:
-        """Start the container's process; the time just before, since which clients ask for its log."""
+        """Start the container's process. Returns the time just before the start, which clients use as `since` for
+        logs."""
         before = self._clock.now()
         await self._runtime.start(self.id)
         self.container = "started"
@@ -310,7 +314,7 @@ class Supervisor:
         return opening.readiness(self.task, self.image.exposed_ports if self.image is not None else ())
 
     async def _attached(self) -> None:
-        """Wait for the client that the container is for."""
+        """Wait for the client to attach to the container."""
         try:
             async with asyncio.timeout(self._options.attach_timeout):
                 await self._runtime.attached(self.id)
@@ -327,8 +331,9 @@ class Supervisor:
         return lifecycle.health_policy(spec, self.image.healthcheck, self.image.shell)
 
     async def pause(self, paused: bool) -> None:
-        """Freeze the container's processes, or let them go on. Its health is not asked for meanwhile, and a stop lets
-        them go on first. Raises Conflict for what is so already."""
+        """Pause or unpause the container. Health checks are suspended while it is paused, and a stop unpauses it first.
+
+        Raises Conflict if it is already in the requested state."""
         if self.status.paused == paused:
             raise Conflict(f"container {self.task.name} is {'already' if paused else 'not'} paused")
         await unbroken(self._pause(paused))
@@ -344,7 +349,7 @@ class Supervisor:
                 self._moving.set()
 
     async def thaw(self) -> None:
-        """Let the container's processes go on, whether it is known that they are frozen or not."""
+        """Unpause the container, even if its status does not record it as paused."""
         try:
             await self.pause(False)
         except Conflict:
@@ -352,14 +357,14 @@ class Supervisor:
                 await self._runtime.pause(self.id, False)
 
     async def reconnect(self) -> None:
-        """Follow the managers onto other networks while the container runs."""
+        """Connect the running container to the networks that its task now lists."""
         await self._network.reconnect(self._preparation.linked(self.task)[0])
         self.connected = frozenset(each.network_id for each in self.task.networks)
         if self._launch is not None:
             self._launch = replace(self._launch, task=replace(self._launch.task, networks=self.task.networks))
 
     async def limit(self, resources: ResourceRequirements) -> None:
-        """Change what the container may use, while it runs. Raises Invalid."""
+        """Change the resource limits of the running container. Raises Invalid."""
         task = replace(self.task, spec=replace(self.task.spec, resources=resources))
         await self._runtime.limit(task)
         if self._launch is not None:
@@ -371,8 +376,9 @@ class Supervisor:
             await attempt("let it go on", self.id, self.pause(False))
 
     async def restart(self, how: Stopping = AS_IT_SAYS) -> None:
-        """Stop the container's process and start it anew, in the same container: its writable layer, addresses and
-        ports stay. Raises Unavailable for a task that cannot be started from what is known of it."""
+        """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
+
+        Raises Unavailable if a previous agent started the task, because its launch data is then missing."""
         if self._launch is None:
             raise Unavailable(
                 f"task {self.id} was started by a former agent: replace it with `pyswarm service update --force`"
@@ -411,7 +417,7 @@ class Supervisor:
             mark.unlink(missing_ok=True)
 
     async def _run_again(self, state: TaskState, **changes: Any) -> None:
-        """Start a new process in the container that has exited. Its writable layer, addresses and ports stay."""
+        """Start a new process in the container that has exited, keeping its writable layer, addresses and ports."""
         self.container = "present"
         await self._runtime.delete(self.id)
         pid = await self._runtime.create(self._others_joined())
@@ -443,7 +449,7 @@ class Supervisor:
         return True
 
     async def _watch(self) -> None:
-        """Until the container has ended, by itself or because it is unhealthy, or was started anew."""
+        """Watch the container until it exits, is stopped for being unhealthy, or is restarted."""
         async with (
             run_concurrently(self._runtime.wait(self.id)) as (waiter,),
             run_concurrently(self._kept()) as (keeper,),
@@ -473,7 +479,7 @@ class Supervisor:
         )
 
     async def _kept(self) -> Reason:
-        """`_keep`, or until a container has ended whose network this one shares: it would go on without any."""
+        """Run `_keep`, but return early if the container whose network this task shares exits and leaves it offline."""
         mode = self.task.spec.container.network_mode
         if not mode.startswith(JOINING) or not standalone.stops_with_network_owner(self.task):
             return await self._keep()
@@ -482,8 +488,9 @@ class Supervisor:
         return reason(Code.NETWORK_OWNER_STOPPED, task=owner.task.name) if error is None else error
 
     async def _keep(self) -> Reason:
-        """Bring a started container up (hooks, first health) and probe it as long as it runs. Returns why
-        it has to be stopped; never returns for a container that is well."""
+        """Bring a started container to RUNNING (hooks, readiness, first health check), and keep checking its health.
+
+        Returns the reason why it must be stopped. Never returns for a healthy container."""
         if self.status.state < TaskState.RUNNING and (error := await self._post_start()):
             return error
         policy = self._health_policy()
@@ -500,7 +507,7 @@ class Supervisor:
         )
 
     def _show_health(self, policy: HealthPolicy, health: Health) -> None:
-        """Report what changed: the health, or why it is not there yet."""
+        """Report a change in the container's health, or in the reason why it is not healthy yet."""
         state, message = self.status.state, self.status.message
         if health.state == "healthy" and state < TaskState.RUNNING:
             now = self._clock.now()
@@ -512,7 +519,7 @@ class Supervisor:
             self._set(state, message=message, health=health.state)
 
     async def hook(self, hook: Hook, where: str) -> str:
-        """Run a lifecycle command in the container; returns what went wrong, "" for nothing."""
+        """Run a lifecycle hook in the container. Returns an error message, or "" on success."""
         return await hooks.run(self._runtime, self.id, hook, where, self._options.hook_timeout)
 
     async def _post_start(self) -> Reason | None:
@@ -523,7 +530,7 @@ class Supervisor:
         return None
 
     async def _pre_stop(self, waiter: asyncio.Future[Exit]) -> None:
-        """Run these hooks while the container lives; one that fails does not keep it from being stopped."""
+        """Run the pre_stop hooks while the container is alive. A failing hook does not prevent the stop."""
         for number, hook in enumerate(self.task.spec.container.pre_stop):
             if not waiter.done() and (error := await self.hook(hook, f"pre_stop[{number}]")):
                 _log.warning("task %s: %s", self.id, error)
@@ -531,7 +538,7 @@ class Supervisor:
     # ------------------------------------------------------------------------------------ stop
 
     async def _stop(self) -> None:
-        """Stop the container (drain, pre_stop, signal, grace, SIGKILL) and let go of what it held."""
+        """Stop the container: drain, pre_stop hooks, stop signal, grace period, SIGKILL."""
         exit_: Exit | None = None
         if self.container == "started":
             async with run_concurrently(self._runtime.wait(self.id)) as (waiter,):
@@ -544,8 +551,7 @@ class Supervisor:
         self._set(TaskState.SHUTDOWN, message="shutdown", **fields)
 
     async def _drain(self, waiter: asyncio.Future[Exit]) -> None:
-        """Give other nodes time to stop sending to a task that they may be sending to, and what they have sent
-        time to be answered."""
+        """If other nodes may be sending traffic to the task, give them time to stop and the task time to respond."""
         if self.status.state != TaskState.RUNNING or not self._dependencies.tables.reached_from(
             self.task, besides=self._node.id
         ):
@@ -554,7 +560,7 @@ class Supervisor:
             await until_first(waiter, quiet, timeout=self._options.drain_delay)
 
     async def _quiet(self) -> None:
-        """Until nobody sends to the task, and nobody waits for its answer."""
+        """Wait until no node sends traffic to the task and no client is waiting for a response."""
         await self.released.wait()
         await asyncio.sleep(self._options.lookup_time)
         pause = _BUSY_PAUSE
@@ -563,14 +569,14 @@ class Supervisor:
             pause = min(2 * pause, 0.1)
 
     def _not_restarted(self) -> None:
-        """Tell who asked for a restart that came too late."""
+        """Fail a pending restart request, because the task has already ended."""
         if self._restarting is not None:
             self._restarting.set_exception(NotFound(f"task {self.id} has ended"))
             self._restarting.exception()
             self._restarting = None
 
     async def _terminate(self, waiter: asyncio.Future[Exit], how: Stopping = AS_IT_SAYS) -> Exit:
-        """Stop signal, grace period, SIGKILL; the way it ended."""
+        """Send the stop signal, then SIGKILL after the grace period, and return the exit status."""
         spec = self.task.spec.container
         signal = how.signal or spec.stop_signal or (self.image.stop_signal if self.image else "") or "SIGTERM"
         grace = self.grace if how.grace is None else how.grace
@@ -590,15 +596,15 @@ class Supervisor:
             _log.warning("task %s: cannot send %s: %s", self.id, signal, error)
 
     async def _take_down(self) -> None:
-        """Remove container and namespace, and with them host ports and addresses: the task's successor may
-        need them, so this comes before the end is reported."""
+        """Remove the container and its namespace, which frees its host ports and addresses. The replacement task may
+        need them, so this happens before the terminal status is reported."""
         await asyncio.gather(
             self._insist("delete the container", lambda: self._runtime.delete(self.id)),
             self._insist("drop the namespace", lambda: self._network.detach(self.id)),
         )
 
     async def _insist(self, what: str, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Do what must not keep the task from ending, again as long as the machine lacks something for it."""
+        """Run a cleanup step, retrying while the machine is out of a resource. Other errors are only logged."""
         while True:
             try:
                 return await work()
@@ -615,7 +621,7 @@ class Supervisor:
         }
 
     def _fail(self, error: Reason) -> None:
-        """A step did not succeed: REJECTED before the start, FAILED after it."""
+        """Fail the task: REJECTED before the start, FAILED after it."""
         self._set(
             lifecycle.failure_state(self.status.state),
             **self._error_fields(error),
@@ -634,15 +640,15 @@ class Supervisor:
         await attempt("release its storage", self.id, self._storage.release(self.id, keep_layer=False))
         self._launch = None
         self.image = None
-        if not self.task.layer:  # else its files are still there, and lie on the image's
+        if not self.task.layer:  # A standalone container's writable layer remains and still needs the image.
             self.image_ids = ()
 
 
 async def attempt(what: str, task_id: str, work: Coroutine[Any, Any, None]) -> None:
-    """Do what must not keep a task from ending; what is left behind is swept later."""
+    """Run a cleanup step and only log its errors, so that the task can still end. Leftovers are swept later."""
     try:
         await work
-    except Exception:  # whatever it is, it must not end the supervisor, and with it the agent
+    except Exception:  # No error may crash the supervisor, which would also crash the agent.
         _log.exception("task %s: cannot %s", task_id, what)
 
 
