@@ -1,4 +1,4 @@
-"""Named volumes on this node: their store, who uses them, and their copies, moves and backups."""
+"""Named volumes on this node: storage, usage tracking, replicas, moves and backups."""
 
 from node_agent.volumes.store import (
     LocalVolume,

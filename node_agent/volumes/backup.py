@@ -1,7 +1,7 @@
 """Back up, list, verify and restore volumes with restic, or export them as tar archives.
 
-Volumes are first mirrored into a scratch directory at one moment, so that no container stays frozen for the network.
-"""
+Volumes are first mirrored into a scratch directory from one snapshot, so no container stays frozen during the
+upload."""
 
 from __future__ import annotations
 
@@ -30,9 +30,9 @@ from pyswarm.status.backups import choose_backup
 _SERIES = "pyswarm:series="
 """Prefix of the tag that names a backup's series. No volume name contains a colon."""
 _CHECKSUM = "pyswarm:checksum="
-"""Prefix of the tag with the checksum of the content that restic was given."""
+"""Prefix of the tag that holds the checksum of the content passed to restic."""
 _PROVISIONAL = "pyswarm:provisional"
-"""Tag of a backup that `latest` skips: a new volume made it while older backups were waiting to be restored."""
+"""Tag of a backup that `latest` skips: it is of a new volume, whose older backups may still need to be restored."""
 _CONTENT = r"""
 cd "$1"
 {
@@ -55,7 +55,7 @@ class BackupJob:
 
 
 class VolumeBackups:
-    """The backups of volumes, as this node reaches them."""
+    """Creates, verifies and restores volume backups from this node."""
 
     def __init__(self, root: Path, trash: Trash | None = None) -> None:
         """`root` is the directory of the node's volumes."""
@@ -63,10 +63,10 @@ class VolumeBackups:
         self._trash = trash
 
     async def save(self, jobs: Sequence[BackupJob], still: Still) -> Sequence[str]:
-        """Back up volumes as of one moment, and return the ids. All get the same time, which is what pairs them."""
+        """Back up the volumes from one snapshot, and return the backup ids. Their shared timestamp links them."""
         async with self._scratch(len(jobs)) as directories:
             for job, directory in zip(jobs, directories, strict=True):
-                await self._prepare(job.repository, directory)  # an unreachable repository costs no freeze
+                await self._prepare(job.repository, directory)  # fail before the freeze if it is unreachable
             await self._mirror([(job.data, each) for job, each in zip(jobs, directories, strict=True)], still)
             moment = datetime.now(UTC)
             return [
@@ -106,7 +106,7 @@ class VolumeBackups:
             await self._run(job.repository, self._root, "forget", *chosen, *spans, "--prune")
 
     async def archive(self, volumes: Mapping[str, Path], still: Still) -> AsyncGenerator[tuple[str, bytes]]:
-        """Yield the tar archives of volumes as of one moment, one after the other: pairs of name and data."""
+        """Yield a tar archive of each volume in turn, all from one snapshot, as (volume name, chunk) pairs."""
         async with self._scratch(len(volumes)) as directories:
             await self._mirror(list(zip(volumes.values(), directories, strict=True)), still)
             for name, directory in zip(volumes, directories, strict=True):

@@ -1,16 +1,15 @@
-"""Transfer only the changed blocks of large files. A program of its own, so that hashing never stalls the agent.
+"""Transfer only the changed blocks of large files. This runs as a subprocess, so hashing never stalls the agent.
 
     blocks.py pack  SOURCE WORK MANIFESTS COMMAND...        write records to stdout, then exec COMMAND
     blocks.py apply TARGET RESERVE COMMAND...               apply records from stdin, then exec COMMAND
     blocks.py clone SOURCE NAMES TARGET                     reflink files into another tree
 
-The records precede the tar archive of a pass on the same stream; COMMAND is the tar that writes or reads the rest.
-For each large file the sender keeps a manifest: the hash of every block sent, zeros for holes. The receiver checks a
+The records precede the tar archive of a pass on the same stream; COMMAND is the tar that writes or reads the rest. For
+each large file the sender keeps a manifest: the hash of every block sent, zeros for holes. The receiver checks a
 patched file against a checksum of the whole file, so a wrong manifest or a damaged replica cannot go unnoticed.
 
 Containers can replace a directory with a symlink at any time, so no path below a volume is opened through a symlink.
-This file is run by its path and imports nothing from pyswarm, because it starts while containers are frozen.
-"""
+This file is run by its path and imports nothing from pyswarm, because it starts while containers are frozen."""
 
 from __future__ import annotations
 
@@ -232,7 +231,7 @@ def _hashes(data: memoryview) -> list[bytes]:
 
 
 def _add_to_checksum(checksum: int, start: int, hashes: Sequence[bytes]) -> int:
-    """Blocks of zeros do not count, because one side may store them as a hole."""
+    """Add block hashes to a file's checksum. Blocks of zeros are skipped, because one side may store them as holes."""
     zeros = _hash_of_zeros()
     numbered = enumerate(hashes, start // BLOCK)
     return zlib.crc32(b"".join(_OFFSET.pack(n) + each for n, each in numbered if each != zeros), checksum)
@@ -247,7 +246,7 @@ def _checksum(file: int) -> int:
 
 
 def _read_blocks(file: int, start: int, end: int) -> memoryview:
-    """Read a range, padded with zeros to whole blocks: also if the file has shrunk meanwhile."""
+    """Read a range and pad it with zeros to whole blocks, even if the file has shrunk in the meantime."""
     return memoryview(os.pread(file, end - start, start).ljust(_blocks_in(end - start) * BLOCK, b"\0"))
 
 
@@ -366,7 +365,7 @@ def _attributes(file: int) -> Attributes:
 
 
 def _set_attributes(file: int, attributes: Attributes) -> None:
-    """The owner comes first: chown clears set-user-ID bits and capabilities."""
+    """Apply a file's attributes. The owner is set first, because chown clears set-user-ID bits and capabilities."""
     _clear_xattrs(file)
     os.fchown(file, *attributes["owner"])
     os.fchmod(file, attributes["mode"])

@@ -1,4 +1,4 @@
-"""This node's copies of named volumes: how large each is, and who wrote to it last."""
+"""Metadata of this node's copies of named volumes: their sizes and the task that last wrote to each."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from pyswarm.concurrency import Background, ending
 from pyswarm.objects import Task
 
 SIZE_TIME = 1.0
-"""Seconds that an answer waits for sizes; those that take longer are in a later one."""
+"""Seconds that a request waits for size measurements. Slower ones appear in a later response."""
 SIZE_AGE = 10.0
-"""Seconds for which a size counts."""
+"""Seconds for which a measured size is cached."""
 WRITER = "writer.json"
 RECEIVED, COPIED = "received", "copied"
 """See `node_agent.volumes.moves`."""
@@ -25,40 +25,40 @@ RECEIVED, COPIED = "received", "copied"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Writer:
-    """The last task that had a volume to write to."""
+    """The last task that mounted a volume writable."""
 
     name: str = ""
-    """`shop_db.1`"""
+    """The task's name, such as `shop_db.1`."""
     task_id: str = ""
     at: float = 0.0
-    """When it was given the volume, and then when it let go of it."""
+    """When the task mounted the volume; after it has stopped, when it released the volume."""
 
 
 class VolumeCopies:
-    """What is known of the volumes here, beside what they are."""
+    """Tracks the size, last writer and replica time of each volume on this node."""
 
     def __init__(self, root: Path, clock: Clock) -> None:
         """`root` is the directory of the node's volumes."""
         self._root = root
         self._clock = clock
         self._sizes: dict[str, tuple[float, int]] = {}
-        """When each was measured, and the bytes on the disk."""
+        """By volume: the time of the last measurement, and the bytes on disk."""
         self._measuring: dict[str, asyncio.Task[None]] = {}
         self._background = Background()
 
     async def close(self) -> None:
-        """Measure no more."""
+        """Cancel the running size measurements."""
         await self._background.end()
 
     def taken(self, names: Collection[str], task: Task) -> None:
-        """The task may write to these volumes from now on: they are nobody's copy any more."""
+        """Record that the task may now write to these volumes, so they no longer count as replicas."""
         for mark in (self._root / volume / each for volume in names for each in (RECEIVED, COPIED)):
             mark.unlink(missing_ok=True)
         name = f"{task.service_name}.{task.slot or task.node_id}"
         self._write(names, Writer(name=name, task_id=task.id, at=self._clock.now()))
 
     def let_go(self, names: Collection[str], task_id: str) -> None:
-        """The task has ended."""
+        """Record that the task has stopped writing to these volumes."""
         for name in names:
             writer = self.writer(name)
             if writer.task_id == task_id:
@@ -72,14 +72,14 @@ class VolumeCopies:
                 fresh.replace(self._root / name / WRITER)
 
     def writer(self, name: str) -> Writer:
-        """Who wrote last, as far as it is known."""
+        """Return the volume's last writer, or an empty `Writer` if it is unknown."""
         try:
             return Writer(**json.loads((self._root / name / WRITER).read_bytes()))
         except (OSError, ValueError, TypeError):
             return Writer()
 
     async def rows(self, names: Sequence[str]) -> Sequence[Mapping[str, Any]]:
-        """What the managers are told of these volumes. `Size` is None where nobody knows it yet."""
+        """Return a report on each volume for the managers. `Size` is None if it has not been measured yet."""
         await self._measure(names)
         return [self._row(name, self.writer(name)) for name in names]
 
@@ -98,7 +98,7 @@ class VolumeCopies:
         }
 
     def _copied(self, name: str) -> float:
-        """The moment that this node's copy is of; 0 for one that is no mere copy."""
+        """Return the time of the snapshot that this node's replica holds, or 0 if the volume is not a replica."""
         try:
             return float((self._root / name / COPIED).read_text())
         except (OSError, ValueError):
@@ -113,7 +113,7 @@ class VolumeCopies:
             await asyncio.wait(waited, timeout=SIZE_TIME)
 
     async def _measure_one(self, name: str) -> None:
-        """With `du`: to walk a large tree in this process would hold up everything else."""
+        """Measure a volume with `du`. Walking a large tree in this process would stall the agent."""
         try:
             process = await asyncio.create_subprocess_exec(
                 *(

@@ -1,22 +1,21 @@
-"""A volume's content on its way to another node: in passes, by `tar`, `find`, `sort` and `comm`.
+"""Copies a volume's content to another node in passes, using `tar`, `find`, `sort` and `comm`.
 
-The first pass brings everything while the volume is in use, each further one what became different since. The last one
-is made when nobody uses the volume any more; then both ends compare what they have.
+The first pass sends everything while the volume is in use; each later pass sends the changes since the previous one.
+The last pass runs when the volume is no longer in use, and then both ends compare their content.
 
-What became different is told by two lists of all files, with their inodes and times, of which `comm` gives the
-difference. A file that was written while the pass before went on may look the same (a mapped page that is dirty already
-changes no time), so files whose inode changed since the start of that pass are sent again in any case; the start is
-told by a file that is made then, since the kernel's clock and no other dates inodes.
+Changes are found by running `comm` on two lists of all files with their inodes and times. A file written during the
+previous pass may look unchanged (writing to an already dirty mapped page updates no timestamp), so every file whose
+inode changed since that pass started is sent again. The start time is taken from a marker file, because inode times
+come from the kernel's own clock.
 
-With `blocks`, large files are sent as their changed blocks (`node_agent.volumes.blocks`) and tar sends the rest. Agents
-before 0.3.0 know only tar.
+With `blocks`, only the changed blocks of large files are sent (`node_agent.volumes.blocks`), and tar sends the rest.
+Agents before 0.3.0 support only tar.
 
 A pass of a volume in use can be a `snapshot`: containers stay frozen until the changes are staged on the local disk,
 and the transfer starts afterwards. With reflinks, staging clones the changed large files. Without them it reads those
 files and stores their changed blocks. Changed small files are archived in both cases.
 
-Names are kept in files: there may be millions of them.
-"""
+File names are kept on disk, because there may be millions of them."""
 
 from __future__ import annotations
 
@@ -37,18 +36,18 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict
 
 Piece = tuple[str, bytes]
-"""What it is part of (GONE or TAR), and the next bytes of it."""
+"""A chunk of a pass: the part that it belongs to (GONE or TAR), and its bytes."""
 GONE = "gone"
-"""Names that are to be removed, each ended by a zero byte; they come first."""
+"""The part that lists the NUL-terminated names to remove. It is sent first."""
 TAR = "tar"
 MIRROR = "volume"
 CHUNK = 256 * 1024
 MOST_KNOWN = 8
-"""Passes that an end remembers."""
+"""Number of passes that a sender remembers."""
 SMALL_STAGE = 1 << 20
 """Bytes that a snapshot may stage even on a nearly full disk, which needs its replica most."""
 Still = Callable[[], AbstractAsyncContextManager[None]]
-"""Keeps everybody from writing to the volume for the time of the block."""
+"""Returns a context manager that prevents all writes to the volume for the duration of the block."""
 
 _SORT = "sort --zero-terminated --buffer-size=32M"
 _FIND = r"""find "$1" -ignore_readdir_race -xdev ! -type s -printf '%i %y %m %U %G %s %T@ %C@ %P\0'"""
@@ -81,14 +80,14 @@ if [ -n "$blocks" ] && [ -s all-large ]; then
     mv small names
 fi
 """
-"""Lists the volume and writes the files of a `Pass`. A pass sends only what is listed, or no later list would show that
-a file is gone. With each name come its directory, whose times would be wrong otherwise, and its other hard links,
-which tar would separate otherwise."""
+"""Lists the volume and writes the name files of a `Pass`. A pass sends only listed files; otherwise no later list would
+show their deletion. Each name is sent with its directory, to keep the directory's times correct, and with its other
+hard links, which tar would otherwise split into separate files."""
 _DIGEST = rf"""
 find "$1" -xdev ! -type s \( -type d -printf 'd %m %U %G %T@ %P\0' -o -printf '%y %m %U %G %s %T@ %n %l %P\0' \) |
     {_SORT} | sha256sum
 """
-"""A directory's size is its file system's affair."""
+"""Prints a digest of all file metadata. Directory sizes are left out, because they depend on the file system."""
 _WITHOUT_INODES = rf"""sed -zE '
     s/^[0-9]+ d ([0-9]+ [0-9]+ [0-9]+) [0-9]+ ([^ ]+) [^ ]+ /d \1 \2 /; t
     s/^[0-9]+ (. [0-9]+ [0-9]+ [0-9]+ [0-9]+ [^ ]+) [^ ]+ /\1 /' | {_SORT} | sha256sum
@@ -111,7 +110,7 @@ _EXTRACT = (
 _UNREAD = re.compile(
     rb"tar: (.*): (?:File shrank by .*|Warning: (?:Read error|Cannot (?:open|readlink|savedir|seek|stat)).*: (.*))\n"
 )
-"""What tar says of a file of which it sends zeros, or nothing, in place of the data. Its name is escaped."""
+"""Matches tar's warning for a file that it could not read, and replaced with zeros or skipped. The name is escaped."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +128,7 @@ class Pass:
     staged: Path | None = None
     """The end of the stream, written during the freeze."""
     began: int | None = None
-    """What has changed since this nanosecond is sent again by the next pass. None when nobody writes to the source."""
+    """Files changed after this time (in nanoseconds) are sent again by the next pass. None if the source is frozen."""
 
     @property
     def gone(self) -> Path | None:
@@ -162,22 +161,22 @@ async def snapshot(requests: Sequence[PassRequest], still: Still) -> AsyncGenera
 
 
 class VolumeSender:
-    """The end that has the volume."""
+    """The sending end of a volume transfer."""
 
     def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
-        """`data` is what the volume holds, `notes` a directory for what was sent when, on the same file system."""
+        """`data` is the volume's content. `notes` is a directory on the same file system for records of past passes."""
         self._data = data
         self._notes = notes
         self._blocks = blocks
 
     def knows(self, number: str) -> bool:
-        """Whether a pass may bring what became different since this one."""
+        """Return whether an incremental pass can be based on the pass `number`."""
         return bool(number) and self.list_of(number).exists()
 
     async def send(
         self, number: str, since: str = "", still: Still | None = None, *, in_use: bool = True
     ) -> AsyncGenerator[Piece]:
-        """The pass `number`, in pieces; see `making`."""
+        """Yield the pass `number` in chunks; see `making`."""
         async with (
             self.making(number, since, still, in_use=in_use) as made,
             aclosing(self.pieces(made)) as pieces,
@@ -220,7 +219,7 @@ class VolumeSender:
             yield Pass(
                 source=self._data, work=work, whole=not since, manifests=manifests if self._blocks else None
             )
-            obsolete = since  # the receiver has a later one
+            obsolete = since  # the receiver now has a later pass
         finally:
             await asyncio.to_thread(self._drop, obsolete, work)
 
@@ -278,21 +277,22 @@ class VolumeSender:
                 path.unlink(missing_ok=True)
 
     def _tidy(self, number: str) -> None:
-        """Forget an earlier attempt at this pass, and the oldest passes, whose receivers never asked for another."""
+        """Delete the files of an earlier attempt at this pass, and of the oldest passes, which no receiver followed
+        up."""
         known = sorted(self._notes.glob("*.start"), key=lambda path: path.stat().st_mtime)
         for each in (number, *(path.stem for path in known[:-MOST_KNOWN])):
             self._drop(each)
 
     def list_of(self, number: str) -> Path:
-        """All files as they were when the pass began."""
+        """Return the path of the list of all files at the start of the pass."""
         return self._notes / f"{number}.list"
 
     @asynccontextmanager
     async def _packing(
         self, made: Pass, to: Stream | None = None
     ) -> AsyncGenerator[asyncio.subprocess.Process]:
-        """Run the programs that write the pass's stream. Files that change meanwhile are no failure; those that cannot
-        be read are."""
+        """Run the subprocesses that write the pass's stream. A file that changes meanwhile is not an error, but an
+        unreadable file is."""
         blocks = block_program("pack", made.source, made.work, made.manifests) if made.manifests else ()
         if made.staged is not None:
             async with running((*blocks, "cat", str(made.staged)), asyncio.subprocess.DEVNULL, to) as cat:
@@ -319,7 +319,7 @@ async def clone_large_files(made: Pass, target: Path) -> None:
 
 
 def _unread(made: Pass, line: bytes) -> str:
-    """What is wrong by a line of tar's: a file that cannot be read, and will not be sent again for having changed."""
+    """Return an error message if tar's line reports an unreadable file that the next pass will not resend, else ""."""
     if not (found := _UNREAD.fullmatch(line)):
         return ""
     name, why = ((part or b"").decode("unicode_escape").encode("latin-1") for part in found.groups())
@@ -336,23 +336,24 @@ def _unread(made: Pass, line: bytes) -> str:
 
 
 class VolumeReceiver:
-    """The end that gets it."""
+    """The receiving end of a volume transfer."""
 
     def __init__(self, data: Path, notes: Path, *, blocks: bool = False) -> None:
-        """`data` is where the copy grows; `blocks` has to match the sender's."""
+        """`data` is the directory that receives the copy. `blocks` must match the sender's setting."""
         self._data = data
         self._blocks = blocks
         self._notes = notes
         self.gone = notes / "gone"
-        """A file for the names that are not there any more."""
+        """The file that lists the names deleted on the sender."""
 
     async def receive(self, pieces: AsyncIterator[Piece], *, whole: bool) -> None:
-        """Take a pass over: a `whole` one into an emptied directory. Raises Invalid with tar's reason, such as a full
-        disk; then a whole pass has to begin anew."""
+        """Apply a pass; a `whole` pass empties the directory first. Raises Invalid with tar's error, such as a full
+        disk, after which the transfer must restart with a whole pass."""
         await self.prepare(whole=whole)
         async with self._extracting() as tar:
             assert tar.stdin is not None, "it has a pipe"
-            with suppress(ConnectionError), self.gone.open("wb") as names:  # it has given up, and says why
+            # Tar has failed; `ended` raises its error
+            with suppress(ConnectionError), self.gone.open("wb") as names:
                 async for kind, data in pieces:
                     if kind == GONE:
                         names.write(data)
@@ -378,20 +379,20 @@ class VolumeReceiver:
         return jailed(self._data, self._notes, *_EXTRACT, stdin=stdin, after=blocks)
 
     async def prepare(self, *, whole: bool) -> None:
-        """Have the directory, emptied for a whole pass."""
+        """Create the directories. For a whole pass, also empty the data directory."""
         self._notes.mkdir(mode=0o700, exist_ok=True)
         self._data.mkdir(mode=0o700, exist_ok=True)
         if whole:
             await asyncio.to_thread(empty_directory, self._data)
 
     async def extract(self, archive: Stream) -> None:
-        """Take a pass' archive over from a pipe. Raises Invalid with tar's reason."""
+        """Extract a pass's archive from a pipe. Raises Invalid with tar's error."""
         async with self._extracting(archive) as tar:
             await ended(tar, conflict=DIVERGED)
         await flush(self._data)
 
     async def remove(self) -> None:
-        """Remove what is `gone`."""
+        """Remove the files listed in `gone`."""
         if self.gone.stat().st_size:
             with self.gone.open("rb") as file:
                 remove = ("xargs", "--null", "rm", "-rf", "--")
@@ -406,15 +407,16 @@ async def _read(file: Path) -> AsyncGenerator[bytes]:
 
 
 async def clone_links(source: Path, target: Path) -> None:
-    """Another tree of the same files. A pass that comes in replaces files and never changes one, so that the first
-    stays as it is."""
+    """Copy a tree using hard links. An incoming pass replaces files instead of modifying them, so `source` is never
+    changed."""
     await asyncio.to_thread(remove_tree, target)
     await output("cp", "--archive", "--link", "--no-target-directory", str(source), str(target))
 
 
 async def mirror(volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
-    """Copy each volume's data to `<directory>/volume`, all at one moment. `volumes` has pairs of the data and an empty
-    directory on the same file system. A first pass runs before the freeze, so that the freeze covers only changes."""
+    """Copy each volume's data to `<directory>/volume`, all from one snapshot. `volumes` has pairs of the data and an
+    empty directory on the same file system. A first pass runs before the freeze, so that the freeze covers only
+    changes."""
     senders = [VolumeSender(data, directory / "sent", blocks=True) for data, directory in volumes]
     for sender, (_, directory) in zip(senders, volumes, strict=True):
         async with sender.making("1") as made:
@@ -441,16 +443,17 @@ async def _receive_locally(sender: VolumeSender, made: Pass, directory: Path) ->
 
 
 async def flush(directory: Path) -> None:
-    """Have all that was written to the directory's file system on its disk."""
+    """Sync the directory's file system to disk."""
     await output("sync", "--file-system", str(directory))
 
 
 async def digest(data: Path, *, links: bool = True) -> str:
-    """Of the names, kinds, owners, modes, times, sizes and links of all files: two copies have the same. Without
-    `links`, of what a pass's list tells: see `digest_of_list`."""
+    """Return a digest of the names, types, owners, modes, times, sizes and links of all files, for comparing copies.
+
+    Without `links`, it covers only the fields in a pass's list, and can be compared with `digest_of_list`."""
     return (await shell(_DIGEST if links else _DIGEST_UNLINKED, data)).split()[0].decode()
 
 
 async def digest_of_list(entries: Path) -> str:
-    """Of the files as they were when a pass began."""
+    """Return the digest of the files as listed at the start of a pass."""
     return (await shell(_DIGEST_OF_LIST, entries)).split()[0].decode()

@@ -37,7 +37,7 @@ def require_space(directory: Path, need: int, purpose: str) -> None:
 
 
 async def make_space(directory: Path, need: int, purpose: str, trash: Trash | None) -> None:
-    """Like `require_space`, but first give up trash if that frees enough."""
+    """Like `require_space`, but first delete trash if that frees enough space."""
     disk = os.statvfs(directory)
     short = need + reserve(directory) - disk.f_bavail * disk.f_frsize
     if short > 0 and trash is not None:

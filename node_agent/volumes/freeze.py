@@ -1,9 +1,9 @@
-"""A moment at which nobody writes to a volume, for a copy that a database can start from.
+"""Freezes all writers of a volume, so that a database can start from a copy of it.
 
-The containers that have the volume are frozen; a copy of that moment is what a power cut would leave, and databases are
-made for that. A command in the container may bring the data in order first (`before`), and another one runs when it is
-over (`after`). Who is frozen stands in a file: should the agent die meanwhile, the next one lets them go on.
-"""
+The containers that use the volume are paused. A copy made then is crash-consistent: it looks like the result of a power
+cut, which databases are designed to survive. A hook in the container may flush the data first (`before`), and another
+runs afterwards (`after`). The frozen tasks are listed in a file, so that the next agent can unpause them if this one
+dies."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.specs import Hook
 
 MOST = 60.0
-"""Seconds for which containers may stand still."""
+"""Maximum duration of a freeze, in seconds."""
 
 
 class Worker(Protocol):
-    """What is needed of the worker; each raises NotFound for a task that does not run here."""
+    """The worker methods that the freezer uses. Each raises NotFound for a task that is not running here."""
 
     async def pause(self, task_id: str, paused: bool) -> None: ...
 
@@ -41,18 +41,18 @@ class Worker(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FreezeHooks:
-    """What the first task that has the volume runs, for the data's sake."""
+    """Commands that run before and after a freeze, in the first task that uses the volume."""
 
     before: Sequence[str] = ()
     after: Sequence[str] = ()
 
 
 class VolumeFreezer:
-    """Freezes whoever has a volume."""
+    """Freezes the containers that use a volume."""
 
     def __init__(self, marks: Path, users: Callable[[str], Sequence[str]], worker: Worker) -> None:
-        """`marks` is a directory for what has to be undone; `users` gives the tasks, and the containers made by hand,
-        that have a volume."""
+        """`marks` is the directory for the lists of frozen tasks. `users` returns the tasks and standalone containers
+        that use a volume."""
         self._marks = marks
         self._users = users
         self._worker = worker
@@ -60,7 +60,7 @@ class VolumeFreezer:
         """By task."""
 
     async def recover(self) -> None:
-        """Let go on whom a former agent froze."""
+        """Unpause the tasks that a previous agent left frozen."""
         for mark in self._marks.glob("*.json"):
             with suppress(ValueError):
                 for task in json.loads(mark.read_bytes()):
@@ -72,11 +72,10 @@ class VolumeFreezer:
     async def hold(
         self, volumes: Mapping[str, FreezeHooks], report: Callable[[float], object] = float
     ) -> AsyncGenerator[None]:
-        """Freeze every container that has one of the volumes for the duration of the block, and `report` the seconds.
+        """Freeze every container that uses one of the volumes for the duration of the block, and `report` the seconds.
 
         All `before` hooks run first. Freezes that share a container take turns, hooks included. Raises Invalid when a
-        hook fails or the freeze takes too long.
-        """
+        hook fails or the freeze takes too long."""
         users = {name: self._tasks(name) for name in sorted(volumes)}
         tasks = list(dict.fromkeys(chain.from_iterable(users.values())))
         hooks = dict.fromkeys(
@@ -105,7 +104,7 @@ class VolumeFreezer:
         return tuple(self._worker.run_of(user) or user for user in self._users(name))
 
     async def _run(self, tasks: Sequence[str], command: Sequence[str], where: str) -> None:
-        """In the first of the tasks that runs; without any there is nothing to bring in order."""
+        """Run a hook in the first task that is running. If none is, there is no data to flush."""
         for task in tasks if command else ():
             with suppress(NotFound):
                 if error := await self._worker.hook(task, Hook(command=tuple(command)), where):
@@ -123,7 +122,7 @@ class VolumeFreezer:
             mark.write_text(json.dumps(frozen))
             try:
                 await self._worker.pause(task, True)
-            except (Conflict, NotFound):  # a user has paused it, or it does not run
+            except (Conflict, NotFound):  # a user has paused it, or it is not running
                 frozen.remove(task)
             return task in frozen
 

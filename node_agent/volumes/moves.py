@@ -1,12 +1,15 @@
-"""The agent's part in moving volumes: to send one, to take one in beside what is there, and to put it in its place.
+"""The agent's side of volume moves: send a volume, receive one next to the existing data, and swap it into place.
 
-Beside a volume's `_data` there may be `sent`, notes on the passes that went out; `arriving`, a copy that comes in;
-`received`, the number of the last pass that came whole; `copied`, the moment of which `_data` is a copy that nobody
-here has written to since; `replaced`, the former `_data`, until it is removed or kept.
+Next to a volume's `_data` there may be:
 
-What takes the place of `_data` that are no such copy removes nothing: these are kept as a volume of their own. They may
-be newer than what comes: of a node that was cut off while its services started elsewhere.
-"""
+    sent       records of the passes that were sent
+    arriving   the incoming copy
+    received   the number of the last pass that arrived completely
+    copied     the snapshot time of `_data`, if it is a replica that nothing here has written to since
+    replaced   the previous `_data`, until it is removed or kept
+
+Replaced data that is not such a replica is never deleted; it is kept as a separate volume. It may be newer than the
+incoming copy, for example on a node that was partitioned while its services started elsewhere."""
 
 from __future__ import annotations
 
@@ -53,12 +56,12 @@ log = logging.getLogger(__name__)
 
 
 class VolumeMoves:
-    """Volumes that leave this node or come to it."""
+    """Sends and receives this node's volumes."""
 
     def __init__(
         self, root: Path, users: Callable[[str], Sequence[str]], clock: Clock, trash: Trash | None = None
     ) -> None:
-        """`root` is the directory of the node's volumes; `users` gives the tasks here that have a volume."""
+        """`root` is the directory of the node's volumes. `users` returns the local tasks that use a volume."""
         self._root = root
         self._store = VolumeStore(root)
         self.backups = VolumeBackups(root, trash)
@@ -66,16 +69,16 @@ class VolumeMoves:
         self._users = users
         self._clock = clock
         self.stillness: VolumeFreezer | None = None
-        """Set when there is a worker."""
+        """Set once the worker has started."""
         self.direct: Direct | None = None
-        """Set when the agent runs."""
+        """Set once the agent is running."""
         self._arriving = defaultdict[str, asyncio.Lock](asyncio.Lock)
-        """By volume: a pass that was broken off has ended before anything else is done to the copy."""
+        """One lock per volume, so that an interrupted pass finishes before anything else touches the incoming copy."""
         self._snapshots: dict[tuple[str, str], Pass] = {}
         """Staged passes, by volume and number."""
 
     async def recover(self) -> None:
-        """Finish a group's settling that the previous agent began, and remove what its transfers left behind."""
+        """Finish any `settle_group` that the previous agent began, and remove what its transfers left behind."""
         await asyncio.to_thread(self._recover)
 
     def _recover(self) -> None:
@@ -128,9 +131,10 @@ class VolumeMoves:
         blocks: bool = False,
         staged: bool = False,
     ) -> AsyncGenerator[Piece]:
-        """Send a pass of a volume straight `to` the node that expects it, or yield its pieces if that is unreachable.
-        It is the one that `snapshot` has `staged`, a snapshot of this volume with `still`, or else made from the live
-        volume. Raises NotFound."""
+        """Send a pass of a volume directly to the node `to`, or yield its chunks if that node is unreachable.
+
+        With `staged`, the pass is the one that `snapshot` prepared. With `still`, it is a snapshot of only this volume.
+        Otherwise it is read from the live volume. Raises NotFound."""
         sender = self._sender(name, blocks=blocks)
         if not staged:
             hold = None if still is None else self.hold({name: still})
@@ -147,19 +151,19 @@ class VolumeMoves:
                 async for piece in pieces:
                     yield piece
         elif self.direct is not None:
-            with connection, suppress(Unavailable):  # the other end says what it lacks
+            with connection, suppress(Unavailable):  # the receiver reports the cause
                 async with making as made:
                     await self.direct.send(connection, sender, made)
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Still:
-        """Return the freeze of these volumes; see `VolumeFreezer.hold`."""
+        """Return a function that freezes these volumes; see `VolumeFreezer.hold`."""
         if self.stillness is None:
             raise Unavailable("the agent is just starting")
         return partial(self.stillness.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
-        """Fetch a backup, unless it was fetched under that `number`, and return its series. `settle` puts it in the
-        volume's place."""
+        """Fetch a backup, unless it was already fetched under that `number`, and return its series. `settle` then swaps
+        it into place."""
         home = self._root / check_name(repository.volume)
         received, mark = home / RECEIVED, f"restored {number}\n"
         async with self._arriving[repository.volume]:
@@ -181,7 +185,7 @@ class VolumeMoves:
     async def receive(
         self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool = False
     ) -> None:
-        """Take in a pass. Raises Conflict when the one before it did not come whole."""
+        """Receive a pass. Raises Conflict if the previous pass did not arrive completely."""
         async with self._receiving(name, number, since, blocks) as receiver:
             await receiver.receive(pieces, whole=not since)
 
@@ -195,7 +199,7 @@ class VolumeMoves:
         *,
         blocks: bool = False,
     ) -> None:
-        """The same over a connection with the node that has the volume, or in pieces if it has found no way."""
+        """Like `receive`, but over a direct connection from `node`, or from `pieces` if that node cannot connect."""
         assert self.direct is not None, "the agent runs"
         async with (
             self.direct.expect(ExpectedTransfer(node=node, name=name, number=number)) as arrival,
@@ -238,12 +242,12 @@ class VolumeMoves:
             home.rmdir()  # there was no volume
 
     def _place(self, name: str) -> Path:
-        """Where the copy is: beside the volume, until it has taken its place."""
+        """Return the directory of the incoming copy: `arriving`, or the volume's data once it has been swapped in."""
         arriving = self._root / name / "arriving"
         return arriving if arriving.exists() else self._store.data(name)
 
     async def digest(self, name: str, *, arriving: bool = False, links: bool = True, of: str = "") -> str:
-        """See `copy.digest`; or of what the pass `of` sent."""
+        """Return the digest of the volume, of its incoming copy, or of what the pass `of` sent. See `copy.digest`."""
         if of:
             return await digest_of_list(
                 VolumeSender(self._store.data(name), self._root / name / "sent").list_of(of)
@@ -251,18 +255,20 @@ class VolumeMoves:
         return await digest(self._place(name) if arriving else self._store.data(name), links=links)
 
     async def settle(self, name: str, labels: Mapping[str, str], copied: float = 0.0) -> str:
-        """Put the copy in the place of what this node had under the name; `copied` is the moment that it is of, if the
-        volume stays at home elsewhere. Returns the name under which is kept what was here, "" for nothing. Raises
-        Conflict while a task here has it."""
+        """Replace this node's data of the volume with the incoming copy.
+
+        `copied` is the snapshot time if the copy is a replica of a volume whose home is another node. Returns the name
+        under which the previous data was kept, or "". Raises Conflict while a task here uses the volume."""
         if users := self._users(name):
             raise Conflict(f"volume {name} is in use here by {', '.join(users)}")
         kept = await asyncio.to_thread(self._settle, name, labels, copied)
-        await flush(self._root)  # the node that it comes from may be about to remove what it has
+        await flush(self._root)  # the source node may be about to delete its copy
         return kept
 
     async def settle_group(self, labels: Mapping[str, Mapping[str, str]], copied: float) -> Mapping[str, str]:
-        """`settle` the replicas of several volumes, all or none: a journal lets the next agent finish after a crash.
-        `labels` and the result are by volume. Raises Conflict unless all have arrived and are unused."""
+        """Run `settle` for several volumes, all or none: a journal lets the next agent finish after a crash. `labels`
+        and the result are keyed by volume. Raises Conflict unless all replicas have arrived and the volumes are
+        unused."""
         async with AsyncExitStack() as stack:
             entries: dict[str, object] = {}
             for name in sorted(labels):
@@ -312,12 +318,14 @@ class VolumeMoves:
     def _settle(self, name: str, labels: Mapping[str, str], copied: float) -> str:
         home = self._root / name
         data, arriving = home / "_data", home / "arriving"
-        if not (home / RECEIVED).exists():  # of a pass that broke off, before the volume was used here
+        # Left by a pass that was interrupted before the volume was used here.
+        if not (home / RECEIVED).exists():
             remove_tree(arriving)
-        kept = self._clear_replaced(name)  # of an attempt that broke off
+        kept = self._clear_replaced(name)  # left by an interrupted attempt
         if arriving.exists() and data.exists():
             mounts.exchange(arriving, data)
-            arriving.rename(home / "replaced")  # at once: another attempt would take it for the copy
+            # Rename immediately, or a retry would mistake the old data for the incoming copy.
+            arriving.rename(home / "replaced")
             kept = self._clear_replaced(name) or kept
         elif arriving.exists():
             arriving.rename(data)
@@ -329,7 +337,8 @@ class VolumeMoves:
         return kept
 
     def _clear_replaced(self, name: str) -> str:
-        """Remove what has made way for a copy, unless it was written here: then the name under which it is kept."""
+        """Delete the replaced data, unless it was written on this node. In that case keep it and return its new
+        name."""
         replaced = self._root / name / "replaced"
         if not replaced.exists():
             return ""
@@ -339,18 +348,18 @@ class VolumeMoves:
         return self._keep(name, replaced)
 
     def _keep(self, name: str, data: Path) -> str:
-        """Make a volume of its own of what was here."""
+        """Turn replaced data into a separate volume, and return its name."""
         moment = datetime.fromtimestamp(self._clock.now(), UTC)
         kept = f"{name[:200]}.kept-{moment:%Y%m%d-%H%M%S}"
         (self._root / kept).mkdir()
         data.rename(self._root / kept / "_data")
-        with suppress(FileNotFoundError):  # nobody has written to it here
+        with suppress(FileNotFoundError):  # no task has written to it here
             (self._root / name / WRITER).rename(self._root / kept / WRITER)
         self._store.create(LocalVolume(name=kept, labels={KEPT_OF: name}, created=self._clock.now()))
         return kept
 
     async def discard(self, name: str) -> None:
-        """Forget a move that came to nothing; the volume that was here before stays."""
+        """Delete the files of a failed move. A volume that was already here is kept."""
         async with self._arriving[name]:
             await asyncio.to_thread(remove_tree, self._root / check_name(name) / "sent")
             await asyncio.to_thread(self._remove_incoming, name)

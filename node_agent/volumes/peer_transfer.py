@@ -1,9 +1,8 @@
-"""Volumes straight from node to node: a connection of mutual TLS for each pass, while one is expected.
+"""Transfers volumes directly between nodes, over one mutual TLS connection per pass.
 
-It carries a line that says what is coming, the names that are gone, and tar's archive, whose end is that of the TLS
-session. Threads move the bytes, from pipe to socket and from socket to pipe. Where the nodes do not reach each other,
-the managers pass the pieces on.
-"""
+A node listens only while it expects a pass. The connection carries a header line, the deleted names, and the tar
+archive, which ends with the TLS session. Threads copy the bytes between pipes and sockets. If the nodes cannot reach
+each other, the managers relay the data."""
 
 from __future__ import annotations
 
@@ -32,10 +31,10 @@ from pyswarm.transport import pki
 log = logging.getLogger(__name__)
 
 REACH = 1.0
-"""Seconds that a connection may take. Nodes that do not reach each other wait for it once in `AGAIN`."""
+"""Connect timeout in seconds. Nodes that cannot reach each other wait this long at most once per `AGAIN` seconds."""
 AGAIN = 600.0
 MOST = 16
-"""Connections at a time."""
+"""Maximum number of concurrent connections."""
 _BLOCK = 256 * 1024
 _PIPE = 1 << 20
 _SET_PIPE_SIZE = 1031
@@ -45,7 +44,7 @@ _MOST_LINE = 4096
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExpectedTransfer:
-    """A pass that a node is to send."""
+    """A pass that another node is expected to send."""
 
     node: str
     name: str
@@ -54,7 +53,7 @@ class ExpectedTransfer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """A node that expects one."""
+    """A node that expects a pass."""
 
     node: str
     at: str
@@ -62,32 +61,33 @@ class Target:
 
 
 class Direct:
-    """This node's end of such connections."""
+    """This node's end of direct volume transfers."""
 
     def __init__(self, certs: Path, place: Callable[[], tuple[str, int]], clock: Clock) -> None:
-        """`certs` is the directory of the node's identity; `place` the address and port at which others reach it."""
+        """`certs` is the node's certificate directory. `place` returns the address and port at which others reach
+        it."""
         self._certs = certs
         self._place = place
         self._clock = clock
         self._threads = ThreadPoolExecutor(MOST, "volume")
         self._expected: dict[ExpectedTransfer, asyncio.Future[ssl.SSLSocket]] = {}
         self._listening = Background()
-        """For as long as a pass is expected."""
+        """Runs the listener while any pass is expected."""
         self._unreached: dict[str, float] = {}
-        """When it was last tried in vain."""
+        """By address: the time of the last failed connection attempt."""
 
     # ------------------------------------------------------------------------------ the end that gets it
 
     @asynccontextmanager
     async def expect(self, coming: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
-        """The connection over which the pass comes, if it does."""
+        """Listen for a pass, and provide a future that resolves to its connection if one arrives."""
         if not self._expected:
             self._listening.start(self._listen(), "listen for volumes")
         arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
         try:
             yield arrival
         finally:
-            if self._expected.get(coming) is arrival:  # it may be asked for again
+            if self._expected.get(coming) is arrival:  # a retry may have replaced the entry
                 del self._expected[coming]
             if not arrival.cancel():
                 arrival.result().close()
@@ -126,7 +126,8 @@ class Direct:
             arrival.set_result(connection)
 
     def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, ExpectedTransfer]:
-        """Whose certificate it is says who sends, not the greeting."""
+        """Accept TLS and read the header line. The sender's identity comes from its certificate, not from the
+        header."""
         caller.settimeout(REACH * 5)
         context = self._context(ssl.PROTOCOL_TLS_SERVER)
         connection = context.wrap_socket(caller, server_side=True, suppress_ragged_eofs=False)
@@ -144,7 +145,7 @@ class Direct:
             raise
 
     async def take(self, connection: ssl.SSLSocket, receiver: VolumeReceiver) -> None:
-        """Take over the pass that comes. Raises Unavailable when it breaks off, Invalid with tar's reason."""
+        """Receive a pass. Raises Unavailable if the connection breaks, and Invalid with tar's error."""
         out, into = os.pipe()
         named = asyncio.Event()
         loop = asyncio.get_running_loop()
@@ -165,7 +166,7 @@ class Direct:
     # ------------------------------------------------------------------------------ the end that has it
 
     async def reach(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
-        """A connection to a node that expects a pass; None where there is no way."""
+        """Connect to a node that expects a pass. Returns None if it is unreachable."""
         if self._clock.monotonic() - self._unreached.get(to.at, -AGAIN) < AGAIN:
             return None
         try:
@@ -190,7 +191,7 @@ class Direct:
         return connection
 
     async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, made: Pass) -> None:
-        """Send a pass. Raises Unavailable when the other end does not take it: that one knows why."""
+        """Send a pass. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
         out, into = os.pipe()
         whole = threading.Event()
 
@@ -209,7 +210,7 @@ class Direct:
                 await moving
 
     def _context(self, side: int) -> ssl.SSLContext:
-        """The identity is read anew for each connection: it may have been renewed."""
+        """Return a TLS context. The certificate is read for each connection, because it may have been renewed."""
         context = ssl.SSLContext(side)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.verify_mode = ssl.CERT_REQUIRED
@@ -222,20 +223,21 @@ class Direct:
 async def _moving(
     threads: Executor, work: Callable[[], None], connection: ssl.SSLSocket
 ) -> AsyncGenerator[asyncio.Future[None]]:
-    """A thread that has the connection, and closes it. When the block is left before it has ended the connection is
-    cut, which ends it."""
+    """Run `work` in a thread that owns and closes the connection. Leaving the block early shuts the connection down,
+    which stops the thread."""
     moving = asyncio.get_running_loop().run_in_executor(threads, _told, work)
     try:
         yield moving
     finally:
         if not moving.done():
             with suppress(OSError):
-                socket.socket.shutdown(connection, socket.SHUT_RDWR)  # its own would go on without TLS
+                # Use the plain socket's shutdown: SSLSocket's would let the thread continue without TLS.
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)
         moving.add_done_callback(lambda done: done.cancelled() or done.exception())
 
 
 async def _unless_broken(moving: asyncio.Future[None], work: Awaitable[object]) -> None:
-    """Do it while a connection's bytes are moving. Raises Unavailable at once when that breaks off."""
+    """Await `work` while a transfer is running. Raises Unavailable as soon as the transfer breaks."""
     async with run_concurrently(work) as (doing,):
         await until_first(doing, moving)
         if moving.done():
@@ -251,7 +253,7 @@ def _told(work: Callable[[], None]) -> None:
 
 
 def _call(address: str, port: int) -> socket.socket:
-    """The other node may be about to listen."""
+    """Connect, retrying briefly when refused: the other node may be about to start listening."""
     end = time.monotonic() + REACH
     while True:
         try:
@@ -263,7 +265,7 @@ def _call(address: str, port: int) -> socket.socket:
 
 
 def _outlive(caller: socket.socket) -> None:
-    """Wait for the other end as long as its machine lives: it may have much to do before it says something."""
+    """Replace the timeout with TCP keepalive, because the other end may work for a long time before it sends."""
     caller.settimeout(None)
     caller.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     caller.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 10)
@@ -273,7 +275,7 @@ def _outlive(caller: socket.socket) -> None:
 
 
 def _line(connection: ssl.SSLSocket) -> bytes:
-    """What comes before the next line feed."""
+    """Read one line and return it without the line feed."""
     found = b""
     while len(found) < _MOST_LINE:
         byte = connection.recv(1)
@@ -312,7 +314,7 @@ def _send(connection: ssl.SSLSocket, archive: FileIO) -> None:
 
 
 def _receive(connection: ssl.SSLSocket, archive: FileIO, require_space: Callable[[int], None]) -> None:
-    """Up to the end that the other one tells. tar gets whole blocks, though TLS brings 16 KiB at a time."""
+    """Copy the archive to tar until the sender closes TLS. The 16 KiB TLS records are gathered into whole blocks."""
     fcntl.fcntl(archive, _SET_PIPE_SIZE, _PIPE)
     block = memoryview(bytearray(_BLOCK))
     held = 0

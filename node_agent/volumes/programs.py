@@ -1,8 +1,7 @@
-"""Programs that read and write the files of a volume.
+"""Runs the subprocesses that read and write a volume's files.
 
-A container may turn a directory into a link while its names are read. So those that go by such names see a root in
-which there is nothing but the volume and the system's programs, read-only.
-"""
+A container may replace a directory with a symlink while its file names are being read. So subprocesses that open such
+names run in a chroot that contains only the volume and, read-only, the system's binaries."""
 
 from __future__ import annotations
 
@@ -20,7 +19,7 @@ from pyswarm.concurrency import ending
 from pyswarm.errors import Conflict, Invalid
 
 Stream = IO[bytes] | int
-"""What a program reads from or writes to in place of a pipe."""
+"""A file or descriptor that a subprocess reads from or writes to instead of a pipe."""
 
 _PIPE = 1 << 20
 _JAIL = """
@@ -44,12 +43,12 @@ def block_program(*arguments: object) -> tuple[str, ...]:
 
 
 async def shell(script: str, *arguments: Path | str) -> bytes:
-    """What a script says that has these arguments. Raises Invalid with its last words."""
+    """Run a bash script with these arguments and return its output. Raises Invalid with its last error lines."""
     return await output("bash", "-o", "pipefail", "-c", script, "bash", *map(str, arguments))
 
 
 async def output(*argv: str) -> bytes:
-    """The same of a program."""
+    """Run a command and return its output. Raises Invalid with its last error lines."""
     async with running(argv, asyncio.subprocess.DEVNULL) as process:
         assert process.stdout is not None, "it has a pipe"
         said = await process.stdout.read()
@@ -66,8 +65,8 @@ async def jailed(
     stdout: Stream | None = None,
     after: Sequence[str] = (),
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """A program for which the volume is all there is. Its mounts end with it. `after` is a `block_program`
-    that runs first, outside of the jail."""
+    """Run a command in a chroot with the volume. Its mounts disappear when it exits. `after` is a `block_program` that
+    runs first, outside the chroot."""
     root = notes / "root"
     root.mkdir(exist_ok=True)
     unshared = ("unshare", "--mount", "--propagation", "private", "--")
@@ -80,7 +79,7 @@ async def jailed(
 async def running(
     argv: Sequence[str], stdin: Stream | None = None, stdout: Stream | None = None
 ) -> AsyncGenerator[asyncio.subprocess.Process]:
-    """A program that ends with the block; it has a pipe where nothing else is given."""
+    """Run a command, and kill it when the block is left. Streams that are not given are pipes."""
     pipe = asyncio.subprocess.PIPE
     process = await asyncio.create_subprocess_exec(
         *argv,
@@ -97,9 +96,7 @@ async def running(
             if process.returncode is None:
                 process.kill()
             if process.stdout is not None:
-                await (
-                    process.stdout.read()
-                )  # asyncio closes a pipe only at its end, and `wait` waits for that
+                await process.stdout.read()  # asyncio closes a pipe only at EOF, and `wait` waits for that.
 
 
 async def ended(
@@ -108,8 +105,10 @@ async def ended(
     wrong: Callable[[bytes], str] = lambda line: "",
     conflict: int | None = None,
 ) -> None:
-    """Raise Invalid with the last lines that the program has said when it did not end well, or with what is `wrong` by
-    one of them. The exit code `conflict` raises Conflict instead."""
+    """Wait for a process, and raise Invalid with its last error lines if its exit code is not in `well`.
+
+    Also raises Invalid if `wrong` returns a message for one of its error lines. The exit code `conflict` raises
+    Conflict instead."""
     assert process.stderr is not None, "it has a pipe"
     last, reason = deque[bytes](maxlen=3), ""
     async for line in process.stderr:

@@ -22,22 +22,22 @@ _PROGRESS = 16 * 1024
 _GRACE = 5.0
 """Seconds that an interrupted restic gets to remove its lock."""
 _VARIABLE = re.compile(r"((RESTIC|AWS|B2|AZURE|GOOGLE|OS|ST|RCLONE)_[A-Z0-9_]+|GOGC|GOMEMLIMIT|GOMAXPROCS)\Z")
-"""Those that restic reads, and those of Go's that bound its memory."""
+"""Matches the environment variables that restic reads, and the Go variables that limit its memory."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Repository:
-    """Where a volume's backups are."""
+    """The restic repository that holds a volume's backups."""
 
     to: str
     secret: str = field(repr=False)
-    """Lines NAME=value for restic's environment."""
+    """NAME=value lines for restic's environment."""
     volume: str
     series: str = ""
     """See `pyswarm.objects.VolumeBackups.series`."""
 
     def environment(self, cache: Path) -> Mapping[str, str]:
-        """Raises Invalid for a line that is none of restic's variables."""
+        """Return restic's environment. Raises Invalid for a line of the secret that does not set a restic variable."""
         found = {
             "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
             "HOME": "/root",

@@ -1,7 +1,6 @@
-"""Volumes of the local driver on this node: `volumes/<name>/_data`, with what is known of each beside it.
+"""This node's volumes of the local driver, stored in `volumes/<name>/_data` with their metadata next to it.
 
-Blocking; `Storage` runs what may take long in a thread.
-"""
+All calls block; `Storage` runs the slow ones in a thread."""
 
 from __future__ import annotations
 
@@ -26,28 +25,28 @@ from pyswarm.validation.mount_options import without_passwords
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}\Z")
 _RECORD = "volume.json"
 _MARKER = "filling"
-"""There while the image's content is copied in; found later, the copy was cut short and is done again."""
+"""Marker file that exists while the image's content is copied in. If it is found later, the copy is repeated."""
 _ORIGIN = "origin"
 """Names the task and path of an anonymous volume. Its mtime is when the volume was ready for its container."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LocalVolume:
-    """One volume as this node has it."""
+    """One volume on this node."""
 
     name: str
     options: Mapping[str, str] = field(default_factory=dict[str, str])
-    """`type`, `device` and `o` for volumes that are mounted from elsewhere."""
+    """`type`, `device` and `o`, for volumes that are mounted from an external source."""
     labels: Mapping[str, str] = field(default_factory=dict[str, str])
     created: float = 0.0
     anonymous: bool = False
-    """Made for one task, removed with it."""
+    """Whether the volume was created for one task and is removed with it."""
     task_id: str = ""
     """The task that an anonymous volume belongs to."""
 
 
 def check_name(name: str) -> str:
-    """The name, if it can be a volume's; it becomes a directory, so Invalid for anything with a slash."""
+    """Return the name if it is a valid volume name, else raise Invalid. It becomes a directory, so no slashes."""
     if not _NAME.match(name):
         raise Invalid(
             f"volume name {name!r} is invalid: only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed; "
@@ -63,11 +62,11 @@ class VolumeStore:
         self._root = root
 
     def data(self, name: str) -> Path:
-        """Where the content is."""
+        """Return the directory with the volume's content."""
         return self._root / check_name(name) / "_data"
 
     def get(self, name: str) -> LocalVolume:
-        """NotFound when there is none of this name."""
+        """Return a volume. Raises NotFound if none has this name."""
         path = self._root / check_name(name) / _RECORD
         try:
             raw = cast("dict[str, Any]", json.loads(path.read_bytes()))
@@ -80,7 +79,7 @@ class VolumeStore:
             ) from error
 
     def list(self) -> Sequence[LocalVolume]:
-        """All volumes, by name."""
+        """Return all volumes, sorted by name."""
         with suppress(FileNotFoundError):
             names = sorted(
                 entry.name for entry in os.scandir(self._root) if entry.is_dir() and _NAME.match(entry.name)
@@ -89,9 +88,10 @@ class VolumeStore:
         return []
 
     def create(self, volume: LocalVolume, *, change: bool = False) -> LocalVolume:
-        """Have this volume. One that exists is returned as it is; with `change` it takes the new options, and what
-        was mounted by the old ones stays with the containers that have it. Its record is written last, so that a
-        volume without one was never used."""
+        """Create a volume, or return the existing one.
+
+        With `change`, an existing volume takes the new options; running containers keep the mount made with the old
+        ones. The record is written last, so a volume without one was never used."""
         with suppress(NotFound):
             known = self.get(volume.name)
             return self._changed(known, volume.options) if change else known
@@ -101,7 +101,7 @@ class VolumeStore:
         try:
             self._write(volume)
         except OSError:
-            remove_tree(home)  # nobody would find it again
+            remove_tree(home)  # without a record it would never be found again
             raise
         return volume
 
@@ -121,7 +121,7 @@ class VolumeStore:
         fresh.replace(record)
 
     def attach(self, volume: LocalVolume) -> Path:
-        """The directory with the content, mounted first if the volume lives elsewhere."""
+        """Return the directory with the volume's content, mounting it first if it has an external source."""
         data = self.data(volume.name)
         elsewhere = volume.options.get("device") or volume.options.get("type")
         if elsewhere and not _mounted(data):
@@ -129,23 +129,23 @@ class VolumeStore:
         return data
 
     def detach(self, name: str) -> None:
-        """Unmount a volume that lives elsewhere; called when no task uses it any more."""
+        """Unmount a volume with an external source. Called when no task uses it any more."""
         data = self.data(name)
         if _mounted(data):
             with suppress(OSError):
                 mounts.unmount(data)
 
     def needs_filling(self, name: str) -> bool:
-        """Whether nothing was ever put into it (or only a part of the image's content)."""
+        """Return whether the volume is empty, or holds only a partial copy of the image's content."""
         home = self._root / name
         if (home / _MARKER).exists():
             return True
         return is_empty(home / "_data")
 
     def fill(self, name: str, lower: Path, target: str) -> None:
-        """Copy what the image has at `target` into the volume, owner, mode, times and extended attributes
-        with it. Killed in the middle, it starts afresh the next time; a target that the image does not
-        have leaves the volume empty."""
+        """Copy the image's content at `target` into the volume, with owners, modes, times and extended attributes.
+
+        An interrupted copy starts over next time. If the image has no such directory, the volume stays empty."""
         home = self._root / name
         data, marker = home / "_data", home / _MARKER
         if marker.exists():
@@ -184,7 +184,7 @@ class VolumeStore:
         )  # without an origin, or when in doubt, it counts as data
 
     def remove(self, name: str, users: Iterable[str] = ()) -> None:
-        """Delete a volume and its content; Conflict while tasks (`users`) have it."""
+        """Delete a volume and its content. Raises Conflict if `users` lists any tasks."""
         self.get(name)
         using = sorted(users)
         if using:
@@ -194,17 +194,17 @@ class VolumeStore:
         if _mounted(home / "_data"):
             raise Conflict(f"volume {name} is still mounted at {home / '_data'}")
         gone = self._root / f".{name}.removed"
-        remove_tree(gone)  # of a removal that was broken off
-        home.rename(gone)  # at one blow: a new one of the name may be on its way here already
+        remove_tree(gone)  # left by an interrupted removal
+        home.rename(gone)  # Atomic, because a new volume of this name may already be arriving.
         _delete("rm", "-rf", "--", str(gone))
 
     def size(self, name: str) -> int:
-        """Bytes in a volume."""
+        """Return the size of a volume in bytes."""
         return tree_size(self.data(name))
 
 
 def tree_size(root: Path) -> int:
-    """Bytes of the regular files, hard links counted once; 0 for a directory that is not there."""
+    """Return the total size of the regular files, counting hard links once; 0 if the directory does not exist."""
     linked: set[tuple[int, int]] = set()
     total, pending = 0, [str(root)]
     while pending:
@@ -223,7 +223,7 @@ def tree_size(root: Path) -> int:
 
 
 def from_spec(spec: VolumeSpec, created: float) -> LocalVolume:
-    """A cluster's volume as this node makes it; Invalid for a driver that is not here."""
+    """Convert a cluster volume's spec to a local volume. Raises Invalid for a driver other than local."""
     if spec.driver.name not in ("", "local"):
         raise Invalid(f"volume {spec.name}: driver {spec.driver.name!r} is not on this node: use local")
     return LocalVolume(
@@ -273,12 +273,13 @@ def _mount_device(volume: LocalVolume, data: Path) -> None:
 
 
 _BY_ADDRESS = ("nfs", "nfs4", "cifs", "smb3")
-"""Types whose servers the kernel wants as numbers: it looks no names up."""
+"""File system types that need the server's IP address, because the kernel does not resolve host names."""
 _SERVER = re.compile(r"//([^/@]*@)?(?P<cifs>[^/]+)/|(?P<nfs>\[[^]]+\]|[^/:]+):/")
 
 
 def _with_address(name: str, device: str, options: str) -> str:
-    """With the server's address as `addr`: of the host that is said there, or in the device."""
+    """Return the options with `addr` set to the server's IP address, resolving the host in the options or the
+    device."""
     words = [word for word in options.split(",") if word]
     said = next((word for word in words if word.startswith(("addr=", "ip="))), "")
     server = _SERVER.match(device.replace("\\", "/"))
@@ -297,32 +298,32 @@ def _with_address(name: str, device: str, options: str) -> str:
 
 
 def is_empty(path: Path) -> bool:
-    """Whether there is nothing in a directory."""
+    """Return whether a directory is empty."""
     with os.scandir(path) as entries:
         return next(entries, None) is None
 
 
 def empty_directory(path: Path) -> None:
-    """Remove everything in a directory, not the directory."""
+    """Remove everything in a directory, but not the directory itself."""
     _delete("find", str(path), "-mindepth", "1", "-delete")
 
 
 def remove_tree(path: Path) -> None:
-    """Remove a file or a directory with all that is in it, if it is there and as far as that goes."""
+    """Remove a file or directory tree if it exists, ignoring errors."""
     with suppress(Fatal):
         _delete("rm", "-rf", "--", str(path))
 
 
 def _delete(*command: str) -> None:
-    """By a program: to walk millions of files here would take the agent's memory, and its time for other things."""
+    """Run a command that deletes files. Walking millions of files in this process would cost memory and stall it."""
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     if done.returncode:
         raise Fatal(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])
 
 
 def copy_tree(source: Path, target: Path) -> None:
-    """Copy the content of a directory into another that exists, and the directory's own owner and mode;
-    links stay links, hard links among the copied stay together, devices and pipes are made anew."""
+    """Copy a directory's content, owner and mode into an existing directory. Symlinks and hard links are preserved, and
+    devices and pipes are recreated."""
     _Copy().directory(str(source), str(target))
 
 
@@ -360,7 +361,7 @@ class _Copy:
 
 
 def _copy_attributes(source: str, target: str, found: os.stat_result, *, follow: bool) -> None:
-    """Owner before mode: chown clears the set-user-ID bit."""
+    """Copy a file's attributes. The owner is set before the mode, because chown clears the set-user-ID bit."""
     os.chown(target, found.st_uid, found.st_gid, follow_symlinks=False)
     if not stat.S_ISLNK(found.st_mode):
         Path(target).chmod(stat.S_IMODE(found.st_mode))

@@ -146,7 +146,7 @@ class Trash:
         remove_tree(doomed)
 
     def delete_moved(self, name: str) -> None:
-        """Delete what moves have left of a volume, because its user has deleted the volume itself."""
+        """Delete the copies that moves left in the trash, because the user has deleted the volume itself."""
         for entry in self._unmeasured():
             if entry.redundant and entry.name == name:
                 self._evict(entry, "the volume was removed")

@@ -1,4 +1,4 @@
-"""The volumes that this node has, and who uses them: tasks, and containers made by hand."""
+"""This node's volumes and the tasks and standalone containers that use them."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from pyswarm.docker.labels import ANONYMOUS, KEPT_OF
 from pyswarm.errors import Conflict, PyswarmError
 
 MOST_HELD = 2_000
-"""Volumes that the managers are told of when the agent connects."""
+"""Maximum number of volumes that the agent reports to the managers when it connects."""
 _LEFT_BY = "left-by"
-"""Next to a volume's data: the id that this machine had as a node when it left its cluster."""
+"""File next to a volume's data that holds the node id which this machine had when it left its cluster."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,11 +28,11 @@ class VolumeUse:
     volume: LocalVolume
     mountpoint: str
     tasks: tuple[str, ...]
-    """Ids of the tasks here that have it mounted."""
+    """Ids of the local tasks that have the volume mounted."""
 
 
 class VolumeUses:
-    """What the node's volumes are, and what may become of them while tasks use them."""
+    """Lists, creates and removes the node's volumes, protecting those that tasks use."""
 
     def __init__(self, paths: Paths, volumes: VolumeStore, trash: Trash) -> None:
         self._paths = paths
@@ -40,13 +40,13 @@ class VolumeUses:
         self._trash = trash
 
     def list(self) -> Sequence[VolumeUse]:
-        """All volumes of this node, by name, with the tasks that have them."""
+        """Return all volumes of this node, sorted by name, with the tasks that use them."""
         users_of = self.by_volume()
         return [self._use(volume, users_of) for volume in self._volumes.list()]
 
     def held(self) -> tuple[str, ...]:
-        """The first MOST_HELD of the named volumes here that are not empty, without those from elsewhere."""
-        with suppress(OSError, PyswarmError):  # a damaged one is no reason not to connect
+        """Return the names of up to MOST_HELD named volumes that hold data here. External volumes are left out."""
+        with suppress(OSError, PyswarmError):  # a damaged volume must not prevent connecting
             found = (
                 v for v in self._volumes.list() if not (v.anonymous or v.options or ANONYMOUS in v.labels)
             )
@@ -72,15 +72,15 @@ class VolumeUses:
         return found
 
     def inspect(self, name: str) -> VolumeUse:
-        """One volume; NotFound when it is not here."""
+        """Return one volume. Raises NotFound if it is not on this node."""
         return self._use(self._volumes.get(name), self.by_volume())
 
     def size(self, name: str) -> int:
-        """Bytes in a volume (reads its whole tree)."""
+        """Return the size of a volume in bytes. Walks its whole tree."""
         return self._volumes.size(name)
 
     def create(self, volume: LocalVolume) -> VolumeUse:
-        """Make a volume before any task uses it."""
+        """Create a volume before any task uses it."""
         return self._use(self._volumes.create(volume), self.by_volume())
 
     def remove(self, name: str) -> None:
@@ -89,7 +89,7 @@ class VolumeUses:
 
     def discard(self, name: str, reason: str, *, owner: str = "", redundant: bool = False) -> None:
         """Remove a volume as a side effect: if it holds data, it goes to the trash. Raises Conflict while a task other
-        than `owner` uses it. `redundant` says that another node has the same data."""
+        than `owner` uses it. `redundant` means that another node has the same data."""
         if users := sorted(set(self.of(name)) - {owner}):
             raise Conflict(f"volume {name} is in use by {', '.join(users)}")
         if self._volumes.holds_data(name):
@@ -128,11 +128,11 @@ class VolumeUses:
         )
 
     def of(self, name: str) -> Sequence[str]:
-        """The tasks here, and the containers made by hand, that have it."""
+        """Return the local tasks and standalone containers that use a volume."""
         return self.by_volume().get(name, ())
 
     def by_volume(self) -> Mapping[str, Sequence[str]]:
-        """The same of every volume that has any."""
+        """Return the tasks and standalone containers that use each volume. Unused volumes are left out."""
         found: dict[str, list[str]] = {}
         with suppress(FileNotFoundError):
             for entry in sorted(os.scandir(self._paths.state / "tasks"), key=lambda entry: entry.name):
@@ -141,13 +141,13 @@ class VolumeUses:
         return found
 
     def note(self, owner: str, names: Sequence[str]) -> None:
-        """A task, or a container, has these volumes from now on."""
+        """Record the volumes that a task or standalone container now uses."""
         base = self._paths.task_state(owner)
         base.mkdir(parents=True, exist_ok=True)
         (base / "volumes").write_text(json.dumps(names))
 
     def names_of(self, task_id: str) -> Sequence[str]:
-        """The volumes that it has."""
+        """Return the names of the volumes that a task or standalone container uses."""
         try:
             return [
                 str(name) for name in json.loads((self._paths.task_state(task_id) / "volumes").read_bytes())
