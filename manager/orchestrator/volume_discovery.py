@@ -1,9 +1,8 @@
-"""Finds out where the data of volumes are that have no home yet: those of clusters from before there were homes.
+"""Finds the home node of volumes that have none yet, in clusters created before volumes had home nodes.
 
-Keys: `("volume", name)`. Nothing moves by it: a volume is at home where the tasks that write to it run, or ran last.
-When these are on several nodes, each with a copy of its own, that stays so, unless somebody says otherwise. Where no
-task tells any more, the nodes do. A volume that was never used gets its home by the scheduler.
-"""
+Keys: `("volume", name)`. No data is moved: a volume's home is the node where its writers run, or last ran. If they are
+on several nodes, each with its own copy, that stays so unless a user specifies otherwise. If no such task is left, the
+volume lists that nodes report are used. The scheduler assigns the home of a volume that was never used."""
 
 from __future__ import annotations
 
@@ -18,7 +17,7 @@ from pyswarm.status.tasks import age_order, ended_at, live, slot_key
 
 
 class HomeFinder:
-    """Writes down where volumes are."""
+    """Records the home nodes of volumes."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         before, after = change.before, change.after
@@ -43,14 +42,14 @@ class HomeFinder:
 
 
 def _named(service: Service) -> Iterable[str]:
-    """Names of the volumes that the tasks of a service share."""
+    """Return the names of the volumes that a service's tasks share."""
     if service.spec.volumes_per_slot:
         return ()
     return [m.source for m in service.spec.task.container.mounts if m.type == "volume" and m.source]
 
 
 def _found(view: View, homes: Homes, name: str, known: Volume | None) -> Volume | None:
-    """The volume's record with what its tasks tell of where it is; None when they tell nothing."""
+    """Return the volume's record with the location that its tasks indicate, or None if they indicate none."""
     tasks = _last_users(view, name) or _to_be(view, name)
     mount = next((m for t in tasks for m in t.spec.container.mounts if volume_name(t, m) == name), None)
     if mount is None or roams(known, mount):
@@ -62,7 +61,7 @@ def _found(view: View, homes: Homes, name: str, known: Volume | None) -> Volume 
 
 
 def _last_users(view: View, name: str) -> Sequence[Task]:
-    """The task of each slot that writes to the volume, by slot; when none does any more, the one that did last."""
+    """Return each slot's live task that writes to the volume, sorted by slot. If there is none, the last writer."""
     present: dict[str, Task] = {}
     for task in sorted((t for s in writers(view, name) for t in view.tasks_of_service(s.id)), key=age_order):
         if _wrote(view, task, name):
@@ -74,7 +73,7 @@ def _last_users(view: View, name: str) -> Sequence[Task]:
 
 
 def _to_be(view: View, name: str) -> Sequence[Task]:
-    """A task as a service that writes to the volume may have it, on the node that holds something under its name."""
+    """Return a placeholder task of a service that writes to the volume, on a node that reports data under its name."""
     holders = sorted(node.id for node in view.nodes() if name in node.description.volumes)
     services = [s for s in writers(view, name) if s.spec.mode.kind.startswith("replicated")]
     if not holders or not services:
@@ -84,7 +83,7 @@ def _to_be(view: View, name: str) -> Sequence[Task]:
 
 def _wrote(view: View, task: Task, name: str) -> bool:
     if not task.slot:
-        return False  # a global service's: each node has its own for it
+        return False  # a global service has a separate volume on each node
     started = bool(task.status.started_at) or task.status.state == TaskState.RUNNING
     mounts: Iterable[Mount] = task.spec.container.mounts
     return (

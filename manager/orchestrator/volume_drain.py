@@ -1,9 +1,8 @@
-"""Moves the volumes that no running task takes along off a drained node.
+"""Moves the volumes that no running task uses off a drained node.
 
 Key: `("idle-volumes", "")`. These are the volumes of finished jobs and stopped services, volumes that arrived after
-their new node was drained, and volumes that no node could take when the drain began. Running tasks' volumes move by
-`manager.orchestrator.volume_migration.taken_along`.
-"""
+their new node was drained, and volumes that no node could take when the drain began. The volumes of running tasks are
+moved by `manager.orchestrator.volume_migration.taken_along`."""
 
 from __future__ import annotations
 

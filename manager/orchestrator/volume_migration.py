@@ -1,17 +1,16 @@
-"""Decides about volumes that move: when their services stop, when they are at home elsewhere, when it is given up.
+"""The state machine of volume moves: when services stop, when the home node changes, and when a move is aborted.
 
-Keys: `("move", group)`; `("node", id)` of a node that takes tasks again. Volumes that tasks have in common move
-together, and change their home in one transaction: up to then their data are where they were, and from then on where
-they are to be. Each goes through
+Keys: `("move", group)`, and `("node", id)` for a node that accepts tasks again. Volumes that share tasks move together
+and change their home in one transaction: before it the data on the old node counts, after it the data on the new one.
+Each volume goes through these phases:
 
-    copying    while the services run; done by `manager.volumes.mover`
-    copied     nearly all is there; when all of the group are as far, the services are told to stop
-    stopping   until no container has any of them
-    finishing  the rest is copied, and both ends are compared; done by the same
-    finished   when all of the group are as far, they are at home there, and their services start
+    copying    the data is copied while the services run; done by `manager.volumes.mover`
+    copied     nearly all data has arrived; once the whole group is here, the services are told to stop
+    stopping   waits until no container uses any of the volumes
+    finishing  the rest is copied and both ends are compared; done by `manager.volumes.mover`
+    finished   once the whole group is here, the home node changes and the services start
 
-What goes wrong before that costs a restart, never data: the move is given up, and the services go on where they were.
-"""
+A failure before that costs a restart, never data: the move is aborted, and the services resume on the old node."""
 
 from __future__ import annotations
 
@@ -41,11 +40,11 @@ from pyswarm.status.reasons import reason, with_move_failure
 from pyswarm.status.tasks import holds_resources, live
 
 AWAY = 60.0
-"""Seconds for which one of the two nodes may be away before a move is given up, unless services stand still for it."""
+"""Seconds that either node may be unreachable before a move is aborted. There is no wait if it keeps services down."""
 
 
 class VolumeMoves:
-    """Carries moves from phase to phase."""
+    """Advances volume moves from phase to phase."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -84,19 +83,19 @@ def _given_up(view: View, volume: Volume, failure: Reason, now: float) -> Volume
 
 
 def _forgive(view: View, node_id: str, plan: Plan) -> None:
-    """The next drain of the node tries to take along what the last one could not."""
+    """Clear the move failures of a node's volumes, so that its next drain tries to move them again."""
     for volume in view.volumes():
         if volume.trouble and volume.node_id == node_id:
             plan.put(with_move_failure(volume, None))
 
 
 def begun(volume: Volume, to: str, group: str, now: float) -> Volume:
-    """The volume on its way."""
+    """Return the volume with a new move to the node `to`."""
     return replace(volume, move=VolumeMove(to=to, group=group, since=now), trouble="", move_reason=None)
 
 
 def together(view: View, volume: Volume) -> Sequence[Volume]:
-    """The volume, and all at its home that tasks have in common with it, directly or by others."""
+    """Return the volume and all volumes on its home node that share tasks with it, directly or transitively."""
     found, pending = {volume.spec.name: volume}, [volume.spec.name]
     while pending:
         for task in users(view, pending.pop(), volume.node_id):
@@ -108,13 +107,13 @@ def together(view: View, volume: Volume) -> Sequence[Volume]:
 
 
 def taken_by(view: View, task: Task) -> Sequence[Volume]:
-    """The volumes that move when the task goes to another node."""
+    """Return the volumes that must move if the task goes to another node."""
     own = at_home(view, task) if view.get(Node, task.node_id) is not None else ()
     return together(view, own[0]) if own else ()
 
 
 def users(view: View, name: str, node_id: str) -> Sequence[Task]:
-    """Tasks of services with a place to go to that have, or may have, a volume in use on a node."""
+    """Return the tasks on a node that use, or may still use, a volume. Tasks of global services are left out."""
     return [
         task
         for task in view.tasks_of_node(node_id)
@@ -153,7 +152,7 @@ def _target_drained(view: View, volume: Volume) -> bool:
 
 
 def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
-    """Whether services that could go on at home stand still for the node that is away."""
+    """Return whether services that could resume on the home node are down because they wait for this node."""
     move, home = volume.move, view.get(Node, volume.node_id)
     assert move is not None, "it moves"
     stopped = node.id == move.to and not move.snapshot and move.phase not in ("copying", "copied")
@@ -161,7 +160,7 @@ def _held_up_by(view: View, volume: Volume, node: Node) -> bool:
 
 
 def _final(view: View, volume: Volume) -> bool:
-    """Whether the same would fail again: a drained node's volumes may go to another one than that which is away."""
+    """Return whether a retry would fail again. It might not for a drained node, whose volumes can pick a new target."""
     assert volume.move is not None, "it moves"
     home = view.get(Node, volume.node_id)
     drained = home is not None and home.spec.availability == "drain"
@@ -182,14 +181,15 @@ def _advance(view: View, volumes: Sequence[Volume], plan: Plan, now: float) -> N
 
 
 def _in_use(view: View, volume: Volume) -> bool:
-    """Whether a task may still write to the volume. A backup need not wait for a home that is lost."""
+    """Return whether a task may still write to the volume. A restore does not wait for a home node that is down."""
     lost = not view.is_ready(volume.node_id)
     restored = volume.move is not None and volume.move.snapshot
     return not (lost and restored) and bool(users(view, volume.spec.name, volume.node_id))
 
 
 def _arrived(volume: Volume, move: VolumeMove, now: float) -> Volume:
-    """At home there. What the former home has is a copy, if the volume is to have any and came from there."""
+    """Return the volume with the move's target as its home. The previous home becomes a replica, if the volume has
+    replicas and the data came from there."""
     copied = volume.spec.copies > 1 and volume.node_id and not move.snapshot
     former = (VolumeCopy(node_id=volume.node_id, at=now),) if copied else ()
     others = (
@@ -212,8 +212,9 @@ def _enter(plan: Plan, volumes: Sequence[Volume], phase: MovePhase) -> None:
 
 
 def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: float) -> set[str]:
-    """The tasks of a drained node that stay until their volumes have been copied to another one, which the plan begins.
-    Those of which no node can take both go at once, and wait."""
+    """Return the tasks of a drained node that keep running while their volumes are copied, and plan those moves.
+
+    If no node can take both a task and its volumes, the task is stopped immediately and its replacement waits."""
     staying: set[str] = set()
     begun_now: dict[str, bool] = {}
     for task in tasks:
@@ -236,7 +237,7 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
 
 
 def at_home(view: View, task: Task) -> Sequence[Volume]:
-    """The task's volumes whose home is its node."""
+    """Return the task's volumes whose home is the task's node."""
     found = ((view.by_name(Volume, volume_name(task, mount)), mount) for mount in task.spec.container.mounts)
     return [v for v, mount in found if v is not None and v.node_id == task.node_id and not roams(v, mount)]
 
@@ -246,27 +247,27 @@ def _copying(volume: Volume) -> bool:
 
 
 def _refuge(view: View, volumes: Sequence[Volume], home: Node) -> str:
-    """Where a drained node's volumes go: to a copy of theirs first, which needs the difference alone; "" when no node
-    can take them."""
+    """Return the node that a drained node's volumes move to, or "" if none can take them. A node with a replica is
+    preferred, because it needs only the changes."""
     able = [node.id for node in refuges(view, volumes, home)]
     copies = {copy.node_id for volume in volumes for copy in volume.copies}
     return next((id for id in able if id in copies), able[0] if able else "")
 
 
 def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
-    """The nodes that can take everybody who has one of the volumes, those with the fewest tasks first."""
+    """Return the nodes that can run every task that uses one of the volumes, those with the fewest tasks first."""
     nodes = sorted(
         (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)
     )
     present = _live_users(view, volumes)
     following = [_successor(view, task) for task in present]
-    # An update that fits nowhere is going to be taken back.
+    # An update that fits on no node will be rolled back.
     fits = following != present and any(not refusal_of(view, node, following) for node in nodes)
     return (node for node in nodes if not refusal_of(view, node, following if fits else present))
 
 
 def left_behind(view: View, volumes: Sequence[Volume], to: Node) -> str:
-    """Which service could not follow the volumes to a node, and why; "" when all can."""
+    """Return a message naming a service that could not follow the volumes to a node, and why; "" if all can."""
     return refusal_of(view, to, [_successor(view, task) for task in _live_users(view, volumes)])
 
 
@@ -275,7 +276,7 @@ def _live_users(view: View, volumes: Sequence[Volume]) -> list[Task]:
 
 
 def _successor(view: View, task: Task) -> Task:
-    """What starts on the other node: a task of the service's present spec, which may ask for more."""
+    """Return the task that would start on the other node. It has the service's current spec, which may need more."""
     service = view.get(Service, task.service_id)
     if service is None or task.spec_version == service.spec_version:
         return task

@@ -1,8 +1,7 @@
-"""Gives volumes back to a machine that has left the cluster and joined again under a new node id.
+"""Reassigns volumes to a machine that has left the cluster and joined again under a new node id.
 
 Key: `("rejoined", node id)`. `pyswarm leave` marks each volume on the disk with the node's id, and the next agent on
-that machine reports the marks. A volume that has found another home in the meantime keeps that home.
-"""
+that machine reports the marks. A volume that has found another home in the meantime keeps that home."""
 
 from __future__ import annotations
 

@@ -1,9 +1,9 @@
-"""Copies of volumes on other nodes: which are due, and which one a service starts from when its volume's home is lost.
+"""Volume replicas: decides which are due, and which one a service fails over to when the home node is lost.
 
-Keys: `("failover", volume id)`. A volume with `failover` goes on, so long after its home was last heard of, on the node
-with the newest copy. Agents that hear of no manager stop such tasks before that (`node_agent.fence`), so that there are
-never two that write. What the former home has stays there: see `node_agent.volumes.moves`.
-"""
+Keys: `("failover", volume id)`. When the home node has been down for a volume's `failover` time, the volume fails over
+to the node with the newest replica. Agents that cannot reach a manager stop such tasks before then
+(`node_agent.fence`), so there are never two writers. The previous home keeps its data: see
+`node_agent.volumes.moves`."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ from pyswarm.status.tasks import holds_resources
 from pyswarm.validation.volume_groups import failover_obstacle, group_of, unfenced
 
 RETRY_COPY = 60.0
-"""Seconds at most before a copy that came to nothing is tried again."""
+"""Maximum seconds before a failed copy is retried."""
 BEGINNING = 3.0
-"""Seconds between looks at whether a service has started that has a volume."""
+"""Seconds between checks of whether a service that uses the volume has started."""
 RETRY_BACKUP = 900.0
-"""Seconds at most after a backup that came to nothing."""
+"""Maximum seconds before a failed backup is retried."""
 PROVISIONAL = 48 * 3600.0
 """Seconds that a user has to restore a new volume before its scheduled backups become the `latest`."""
 
@@ -43,17 +43,17 @@ class Due:
 
     @property
     def last(self) -> float:
-        """The moment of the oldest of these replicas; 0 if one is missing."""
+        """The snapshot time of the oldest of these replicas; 0 if one is missing."""
         return min(_age(volume, self.node_id) for volume in self.volumes)
 
 
 @dataclass(slots=True)
 class Agenda:
-    """What one look at the volumes has found."""
+    """The result of one pass over the volumes."""
 
     copies: list[Due] = field(default_factory=list[Due])
     misreported: list[Volume] = field(default_factory=list[Volume])
-    """Records that do not say `too_few`, as they should be."""
+    """Corrected records of the volumes whose recorded reason differs from `too_few`."""
     next_look: float = math.inf
 
     def look_at(self, when: float) -> None:
@@ -61,7 +61,7 @@ class Agenda:
 
 
 class VolumeFailover:
-    """Lets services go on from copies."""
+    """Fails volumes over to their replicas, so that their services can resume."""
 
     def keys(self, change: Changed, view: View) -> Iterable[Key]:
         obj = change.obj
@@ -119,7 +119,8 @@ def _fenced_by(view: View, group: Sequence[Volume], volume: Volume) -> bool:
 
 
 def _gone_on(view: View, volumes: Sequence[Volume]) -> Sequence[Volume]:
-    """The volumes at home on the node with the newest copies; none while no node that takes tasks has all."""
+    """Return the volumes with the node that has the newest replicas as their home. Returns none if no schedulable node
+    has replicas of all of them."""
     nodes = [
         node
         for node in view.nodes()
@@ -141,8 +142,8 @@ def _age(volume: Volume, node_id: str) -> float:
 
 
 def started_from_copy(volume: Volume, node_id: str) -> Volume:
-    """The volume with its home where it had a copy. The others are of another history now: the next pass to them is
-    a whole one."""
+    """Return the volume failed over to its replica on a node. The other replicas have diverged from it, so their next
+    pass is a full one."""
     return replace(
         volume,
         node_id=node_id,
@@ -200,7 +201,7 @@ def due(view: View, now: float) -> Agenda:
 
 
 def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
-    """Return when the replicas on a node are due: at once if one is missing or they are of different moments."""
+    """Return when the replicas on a node are due: immediately if one is missing or their snapshot times differ."""
     moments = {_age(volume, node_id) for volume in volumes}
     if len(moments) > 1 or not all(copy_on(volume, node_id) for volume in volumes):
         return 0.0
@@ -208,14 +209,14 @@ def _next_copy(volumes: Sequence[Volume], node_id: str) -> float:
 
 
 def _beginning(view: View, volume: Volume) -> bool:
-    """Whether whoever has the volume is only starting, and may be making its first files: no service could go on from a
-    copy of these."""
+    """Return whether the volume's tasks are all still starting. They may be creating their initial files, and no
+    service could resume from a copy of those."""
     states = [task.status.state for task in users(view, volume.spec.name, volume.node_id)]
     return bool(states) and TaskState.RUNNING not in states
 
 
 def pause(volume: Volume) -> float:
-    """Seconds after which a copy that came to nothing is tried again: the last one grows old meanwhile."""
+    """Return the seconds before a failed copy is retried. It is kept short, because the last replica keeps aging."""
     return min(RETRY_COPY, volume.spec.every or COPY_EVERY)
 
 
@@ -280,7 +281,7 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
 
 
 def _in_use(view: View, volume: Volume, node: Node) -> bool:
-    """Whether tasks there have a copy of their own, as those of global services do."""
+    """Return whether tasks on the node use their own copy of the volume, as those of global services do."""
     return any(holds_resources(t) and volume.spec.name in volumes_of(t) for t in view.tasks_of_node(node.id))
 
 
@@ -312,15 +313,15 @@ def _is_structural(volume: Volume) -> bool:
 
 
 def with_copy(volume: Volume, copy: VolumeCopy) -> Volume:
-    """The volume with a fresh copy, and without those that are one too many: the oldest ones."""
+    """Return the volume with a new replica recorded, dropping the oldest replicas if there are too many."""
     others = sorted((c for c in volume.copies if c.node_id != copy.node_id), key=lambda c: -c.at)
     copied = replace(volume, copies=(copy, *others)[: max(volume.spec.copies - 1, 1)])
     return copied if _is_structural(volume) else with_copy_failure(copied, None)
 
 
 def backup_secret(view: View, volume: Volume) -> Secret | None:
-    """The secret of a volume's backups: by its name, or by its key in the volume's stack. Of that stack's own secrets
-    the newest version counts."""
+    """Return the secret for a volume's backups, found by its name or by its key in the volume's stack. For the stack's
+    own secrets, the newest version is used."""
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     if backup is None:
         return None
@@ -336,7 +337,7 @@ def backup_secret(view: View, volume: Volume) -> Secret | None:
 
 
 def meant_for_backups(secret: Secret, volume: Volume) -> bool:
-    """Whether it is the volume's `backup_secret`, or would be without others."""
+    """Return whether the secret is the volume's `backup_secret`, or would be if no other one took precedence."""
     backup, stack = volume.spec.backup, volume.spec.labels.get(STACK_LABEL)
     names = {secret.spec.name, secret.spec.labels.get(VERSION_OF_LABEL)}
     return backup is not None and bool(names & {backup.secret, f"{stack}_{backup.secret}"})

@@ -1,1 +1,1 @@
-"""The leader has agents copy volumes: those that move, and those that are to outlive their node."""
+"""The leader directs agents to copy volumes: for moves, and for the replicas and backups that survive a node's loss."""

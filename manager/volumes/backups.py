@@ -39,7 +39,7 @@ Unseal = Callable[[bytes], bytes]
 
 @dataclass(eq=False)
 class BackupScheduler(ScheduledWork):
-    """Makes backups for as long as this manager leads."""
+    """Runs due backups while this manager is the leader."""
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
         now = self._clock.now()
@@ -94,7 +94,7 @@ class BackupScheduler(ScheduledWork):
             return await ask_node(
                 self._broker, home, BackUpVolumes(volumes=tuple(r.arguments() for r in requests))
             )
-        # An older agent knows no series: it would prune the backups of the volume's predecessors too.
+        # An older agent does not support series, so it would also prune the backups of the volume's predecessors.
         made = [await ask_node(self._broker, home, replace(request, keep={})) for request in requests]
         return {"snapshots": [each["snapshot"] for each in made], "freeze": 0.0, "prune_error": ""}
 
@@ -124,7 +124,7 @@ def list_request(view: View, volume: Volume, unseal: Unseal) -> ListBackups:
 def with_repository(view: View, command: NodeCommand, unseal: Unseal) -> NodeCommand:
     """Fill the repository and its secret into a client's command about backups, replacing any that the client gave. By
     default it goes to the volume's home, which is known to reach the repository."""
-    asked = read(VerifyBackup, command.args)  # it has the arguments of both
+    asked = read(VerifyBackup, command.args)  # its arguments cover both commands
     volume = view.by_name(Volume, asked.name)
     if volume is None:
         raise NotFound(f"no such volume: {asked.name}")

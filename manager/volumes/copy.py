@@ -1,8 +1,7 @@
-"""One volume's copy from one agent to another: passes that go over a connection of theirs.
+"""Coordinates the copy of one volume between two agents, in passes over a direct connection between them.
 
-Where they do not reach each other the passes go through this manager, piece by piece. The slower end sets the pace: the
-manager holds a few pieces only.
-"""
+If they cannot reach each other, this manager relays the data in chunks. It buffers only a few, so the slower end sets
+the pace."""
 
 from __future__ import annotations
 
@@ -41,9 +40,9 @@ from pyswarm.objects import Task, Volume
 from pyswarm.specs import STACK_LABEL, VolumeSpec
 
 REASON = 2.0
-"""Seconds that the source of a broken pass has to say what was wrong."""
+"""Seconds to wait for the source of a broken pass to report the cause."""
 DEPTH = 16
-"""Pieces (of 256 KiB) that are held."""
+"""Number of chunks (of 256 KiB) buffered."""
 _LOGIN = re.compile(
     r"GO(GC|MEMLIMIT|MAXPROCS)|RESTIC_(COMPRESSION|PACK_SIZE|READ_CONCURRENCY)"
     r"|(?!RCLONE)\w+(PASSWORD|NAME|USER|_KEY|_ID|TOKEN|SECRET|REGION|_SAS)"
@@ -51,11 +50,11 @@ _LOGIN = re.compile(
 
 
 Locks = defaultdict[str, asyncio.Lock]
-"""By volume: one copy of it at a time."""
+"""One lock per volume, so that only one copy of it runs at a time."""
 
 
 def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
-    """The record of what a node had of a volume before another copy took its place."""
+    """Return the record for the data that a node had of a volume before another copy replaced it."""
     stack = {key: value for key, value in volume.spec.labels.items() if key == STACK_LABEL}
     return Volume(
         id=id, spec=VolumeSpec(name=name, labels={**stack, KEPT_OF: volume.spec.name}), node_id=node_id
@@ -67,7 +66,7 @@ def still_of(spec: VolumeSpec) -> Still:
 
 
 def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> BackUpVolume:
-    """How an agent backs the volume up. Raises Invalid when the secret is not there."""
+    """Return the command that makes an agent back up the volume. Raises Invalid if the secret is missing."""
     backup = volume.spec.backup
     secret = backup_secret(view, volume)
     if backup is None or secret is None:
@@ -88,13 +87,13 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
 
 
 def beyond_logins(secret: str) -> str:
-    """The first variable of a backup's secret that may name a program or a file of the node; "" for none."""
+    """Return the first variable in a backup's secret that could name a program or file on the node, or ""."""
     names = (re.match(r"[\s\ufeff]*(\w+)=", line) for line in secret.splitlines())
     return next((each[1] for each in names if each and not _LOGIN.fullmatch(each[1])), "")
 
 
 def data_path_of(view: View, node_id: str) -> str:
-    """Where another node reaches this one."""
+    """Return the address and port at which other nodes reach this node, or "" if unknown."""
     node, cluster = view.node(node_id), view.cluster
     if node is None or cluster is None or not node.data_path_addr:
         return ""
@@ -115,12 +114,12 @@ def copy_between(view: View, broker: LogBroker, volume: Volume, target: str) -> 
 
 
 class Copy:
-    """A volume's way from `source` to `target`, which are node ids."""
+    """The transfer of a volume from `source` to `target`, which are node ids."""
 
     def __init__(
         self, broker: LogBroker, name: str, source: str, target: str, at: str = "", *, blocks: bool = False
     ) -> None:
-        """`at` is where the source may reach the target; `blocks` is whether both can transfer changed blocks."""
+        """`at` is the target's address for the source. `blocks` is whether both can transfer changed blocks."""
         self._blocks = blocks
         self.name = name
         self._at = at
@@ -129,8 +128,10 @@ class Copy:
         self._target = target
 
     async def bring(self, number: str, since: str = "") -> str:
-        """Make the pass `number`: of what became different since another one, or of everything where an end does not
-        know that one (any more). Returns the number. Raises Unavailable when an end is lost, else its reason."""
+        """Send the pass `number` with the changes since the pass `since`, and return the number used.
+
+        Falls back to a full pass if either end does not know `since`. Raises Unavailable if an end is lost, and
+        otherwise the error that the end reported."""
         try:
             await self._bring(number, since)
         except Conflict:
@@ -142,7 +143,7 @@ class Copy:
         return number
 
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
-        """Make the copy one of a moment, while the volume is in use: those who have it stand still for that."""
+        """Send a final pass from a snapshot of the volume in use. Its containers are frozen for the snapshot."""
         await self._bring(number, since, still_of(spec))
         return await self._checked(number)
 
@@ -187,20 +188,21 @@ class Copy:
             ):
                 await until_first(passing, taking)
                 if taking.done() and isinstance(taking.exception(), Unavailable):
-                    await until_first(passing, timeout=REASON)  # why it broke off, if its source did that
+                    # Wait for the cause, in case the source failed
+                    await until_first(passing, timeout=REASON)
                 if passing.done():
                     passing.result()
                 await taking
 
     async def prepare(self, task: Task) -> None:
-        """Have the target fetch the task's image, so that its successor need not wait for it."""
+        """Make the target fetch the task's image, so that the replacement task need not wait for it."""
         spec = task.spec.container
         asked = EnsureImage(reference=spec.image, policy=spec.pull_policy, auth=task.spec.registry_auth)
         await ask_node(self._broker, self._target, asked)
 
     async def complete(self, *, links: bool = True) -> bool:
-        """Whether both ends have the same files. A copy that grew out of a former one shares files with that, so that
-        the number of their `links` tells nothing."""
+        """Return whether both ends have the same files. Pass `links=False` for a copy that is based on an earlier one:
+        it shares files with that copy through hard links, so link counts differ."""
         return await self._alike(DigestVolume(name=self.name, links=links), links=links)
 
     async def _alike(self, of_source: DigestVolume, *, links: bool) -> bool:
@@ -211,32 +213,33 @@ class Copy:
         return ours == theirs
 
     async def settle(self, labels: Mapping[str, str], copied: float = 0.0) -> str:
-        """Make the copy the volume that the target's tasks find; `copied` is the moment that it is of, if it stays a
-        copy. Returns the name of the volume that is kept of what the target had, "" for none."""
+        """Swap the copy into place on the target. `copied` is its snapshot time if it remains a replica.
+
+        Returns the name of the volume in which the target's previous data was kept, or ""."""
         asked = SettleVolume(name=self.name, labels=dict(labels), copied=copied)
-        return (await ask_node(self._broker, self._target, asked)).get("kept", "")  # older agents say nothing
+        return (await ask_node(self._broker, self._target, asked)).get("kept", "")  # older agents omit it
 
     async def stay(self, labels: Mapping[str, str], now: float) -> None:
-        """Keep what the source has as a copy, now that the volume is at home elsewhere."""
+        """Keep the source's data as a replica, after the volume has moved to another node."""
         await ask_node(
             self._broker, self.source, SettleVolume(name=self.name, labels=dict(labels), copied=now)
         )
 
     async def clear(self) -> None:
-        """Remove what the source has, now that it is at home elsewhere."""
+        """Remove the source's data, after the volume has moved to another node."""
         await ask_node(self._broker, self.source, RemoveVolume(name=self.name, force=True, moved=True))
 
     async def discard(self) -> None:
-        """Remove what the target has got so far, and the source's notes on what was sent."""
+        """Remove what the target has received so far, and the source's records of the passes sent."""
         for node in (self._target, self.source):
             await ask_node(self._broker, node, DiscardVolume(name=self.name))
 
     async def discard_incoming(self) -> None:
-        """Remove what the target has got since its last complete replica."""
+        """Remove what the target has received since its last complete replica."""
         await ask_node(self._broker, self._target, DiscardVolume(name=self.name))
 
     async def restore(self, asked: BackUpVolume, snapshot: str, number: str) -> str:
-        """Have the target fetch a backup, and return its series."""
+        """Make the target fetch a backup, and return its series."""
         restored = await ask_node(
             self._broker,
             self._target,
@@ -248,7 +251,7 @@ class Copy:
 
 
 async def ask_node(broker: LogBroker, node: str, asked: NodeRequest[Answer]) -> Answer:
-    """Return an agent's answer, or raise its error."""
+    """Run a command on an agent and return its result, or raise its error."""
     async with converse(broker, node, asked) as conversation:
         return await result_of(conversation)
 
@@ -289,7 +292,7 @@ async def result_of(conversation: Conversation) -> Any:
 
 
 def _final(reply: NodeReply) -> bool:
-    """Whether the agent has done what it was asked for; raises what it did not succeed in."""
+    """Return whether the reply is the command's result. Raises the agent's error for an error reply."""
     if reply.kind == "error":
         raise named(reply.error_class, reply.text)
     return reply.kind == "result"

@@ -30,11 +30,11 @@ class Replicated:
     copy: VolumeCopy
     """The record of the new replica, the same for each volume."""
     kept: Mapping[str, str]
-    """By volume: the name under which the target has kept data of its own, "" for none."""
+    """By volume: the name under which the target kept its own previous data, or ""."""
 
 
 class GroupCopy:
-    """Live passes of each volume, one snapshot of all, its transfer, and one switch on the target."""
+    """Replicates a group: live passes of each volume, one snapshot of all, its transfer, and one swap on the target."""
 
     def __init__(self, view: View, broker: LogBroker, due: Due) -> None:
         self._broker = broker
@@ -45,7 +45,7 @@ class GroupCopy:
         self._copies = {name: copy_between(view, broker, v, due.node_id) for name, v in self._volumes.items()}
 
     async def run(self, clock: Clock, ids: IdSource) -> Replicated:
-        """Make the replicas. After a failure the target has its previous ones, and nothing else."""
+        """Create or refresh the replicas. After a failure, the target is left with only its previous replicas."""
         try:
             known = await self._live_passes(clock, ids)
             at, number = clock.now(), ids.new_id()
@@ -74,8 +74,8 @@ class GroupCopy:
         return known
 
     async def _snapshot(self, number: str, known: Mapping[str, str]) -> float:
-        """Transfer the remaining changes as of one moment, and return the seconds of the freeze."""
-        if not self._source_is_current:  # it can only freeze for one volume at a time
+        """Transfer the remaining changes from one snapshot, and return the duration of the freeze in seconds."""
+        if not self._source_is_current:  # an older agent freezes for only one volume at a time
             for name, copy in self._copies.items():
                 await copy.finish(number, known[name], self._volumes[name].spec)
             return 0.0

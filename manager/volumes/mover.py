@@ -1,8 +1,7 @@
-"""Volumes on their way to another node: the leader lets the two agents copy, and writes down how far they are.
+"""Carries out volume moves: the leader directs the two agents to copy the data, and records their progress.
 
-`manager.orchestrator.volume_migration` decides what comes next. A manager that has just got the lead goes on with every
-move that the records tell of: a pass that was broken off is made again.
-"""
+`manager.orchestrator.volume_migration` decides the next phase. A newly elected leader resumes every move in the volume
+records, and repeats any interrupted pass."""
 
 from __future__ import annotations
 
@@ -30,25 +29,25 @@ from pyswarm.status.backups import LATEST, choose_group
 log = logging.getLogger(__name__)
 
 SHORT = 1.0
-"""Seconds: a pass that takes less leaves so little that the services may be stopped for it."""
+"""A pass that takes fewer seconds than this leaves so few changes that the services may be stopped for the rest."""
 MOST_PASSES = 5
 REPOSITORY_WAIT = 30.0
 """Seconds that a restore waits for a backup to the same repository."""
 CLEANUP_WAIT = 60.0
 """Seconds that the cleanup after a move may hold up the volume's next move or replica."""
 RETRY = 2.0
-"""Seconds before a pass that broke off is made again."""
+"""Seconds before an interrupted pass is retried."""
 
 
 @dataclass(eq=False)
 class VolumeMover(VolumeWork):
-    """Copies volumes for as long as this manager leads."""
+    """Copies moving volumes while this manager is the leader."""
 
     _clearing: Background = field(init=False, default_factory=Background)
-    """What is removed where it is not needed any more."""
+    """Background tasks that remove data which is no longer needed after a move."""
 
     async def run(self) -> None:
-        """Find what is to be copied, at once and whenever a volume changes."""
+        """Start the copies that are needed, initially and whenever a volume changes."""
         self._controller.observe(self._observe)
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as group:
             stack.push_async_callback(self._clearing.end)
@@ -72,12 +71,15 @@ class VolumeMover(VolumeWork):
                 self._clear(before, before.move.to, arrived=after is not None and _arrived(before, after))
 
     def _clear(self, volume: Volume, to: str, *, arrived: bool) -> None:
-        """Remove what its former home has of a volume that has moved, unless it is to be a copy, and what has come of
-        one that has not. Where a node does not answer it stays, and nobody uses it."""
+        """Start the cleanup after a move.
+
+        After a completed move, the previous home's data is removed unless it becomes a replica. After a failed move,
+        the partial copy is removed. Data on an unreachable node stays there, unused."""
         self._clearing.start(self._clean_up(volume, to, arrived=arrived))
 
     async def _clean_up(self, volume: Volume, to: str, *, arrived: bool) -> None:
-        """Hold the volume's lock: a drain starts the next move immediately, and this would delete that move's files."""
+        """Clean up under the volume's lock: a drain starts the next move immediately, and its files must not be
+        deleted."""
         copy, now = Copy(self._broker, volume.spec.name, volume.node_id, to), self._clock.now()
         async with self._locks[volume.id]:
             if arrived and volume.spec.copies > 1:
@@ -86,26 +88,27 @@ class VolumeMover(VolumeWork):
                 await within(CLEANUP_WAIT, copy.clear() if arrived else copy.discard())
 
     async def _carry_on(self, volume: Volume) -> None:
-        """Do the work of the move's phase, and write down that it is done, or why it cannot be."""
+        """Run the move's current phase, and record its completion or its error."""
         move = volume.move
         assert move is not None, "it moves"
         try:
             done = await self._done(volume, move)
             if done != move:
                 await self._controller.submit(lambda tx: noted(tx, volume, done))
-        except (Conflict, Unavailable) as error:  # it is done again, by whoever leads then
+        except (Conflict, Unavailable) as error:  # the next attempt repeats it, possibly under a new leader
             log.info("volume %s: how far it is could not be written down: %s", volume.spec.name, error)
             await asyncio.sleep(RETRY)
 
     async def _done(self, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """The move when the work of its phase is done; as it was when that broke off."""
+        """Run the move's current phase and return the updated move. Returns it unchanged if the copy was
+        interrupted."""
         copy = await self._controller.read(lambda view: copy_between(view, self._broker, volume, move.to))
         try:
             async with self._reading(volume) if move.snapshot else self._turns, self._locks[volume.id]:
                 if move.phase == "copying":
                     return await self._ahead(copy, volume, move)
                 return await self._rest(copy, volume, move)
-        except Unavailable as error:  # the reconciler gives up when a node stays away
+        except Unavailable as error:  # the reconciler aborts the move if a node stays down
             log.info("volume %s: the copy broke off: %s", copy.name, error)
             await asyncio.sleep(RETRY)
             return move
@@ -115,8 +118,8 @@ class VolumeMover(VolumeWork):
 
     @contextlib.asynccontextmanager
     async def _reading(self, volume: Volume) -> AsyncGenerator[None]:
-        """Keep the volume's repository from being pruned during a restore, but do not wait long for a backup that
-        holds it. A restore takes no turn: one that hangs must not hold up moves."""
+        """Keep the volume's repository from being pruned during a restore, but do not wait long for a backup that holds
+        it. A restore is exempt from the concurrency limit, so that a hung one cannot block moves."""
         lock = self._locks[volume.spec.backup.to if volume.spec.backup is not None else ""]
         held = await within(REPOSITORY_WAIT, lock.acquire())
         try:
@@ -126,9 +129,9 @@ class VolumeMover(VolumeWork):
                 lock.release()
 
     async def _ahead(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Copy while the volume is in use, until a next pass would have little to bring, or as much as the last one."""
+        """Copy the volume while it is in use, until a pass is short or no longer much shorter than the previous one."""
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
-            with contextlib.suppress(PyswarmError):  # then the task says so when it comes
+            with contextlib.suppress(PyswarmError):  # the new task will report the pull error
                 await copy.prepare(task)
         if move.snapshot:
             move = replace(move, backup=await self._choose_backup(volume, move))
@@ -147,7 +150,7 @@ class VolumeMover(VolumeWork):
         return replace(move, phase="copied", known=known)
 
     async def _rest(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Copy what is left, which nobody changes any more, and put the copy in its place."""
+        """Copy the remaining changes, now that nothing writes to the volume, and swap the copy into place."""
         known = ""
         if move.snapshot:
             move = replace(move, series=await self._fetch(copy, volume, move))
@@ -165,8 +168,8 @@ class VolumeMover(VolumeWork):
         return await copy.restore(arguments, move.backup or move.snapshot, f"{move.snapshot} {move.since}")
 
     async def _choose_backup(self, volume: Volume, move: VolumeMove) -> str:
-        """Return the id of this volume's backup from the moment that its group is restored to; "" for a single volume.
-        Every member comes to the same moment, since none is backed up meanwhile."""
+        """Return the id of this volume's backup from the time that its group is restored to; "" for a single volume.
+        All members choose the same time, because none is backed up during the restore."""
 
         def requests(view: View) -> Mapping[str, ListBackups]:
             group = [v for v in view.volumes() if v.move is not None and v.move.group == move.group]
@@ -200,10 +203,10 @@ def noted(tx: Transaction, volume: Volume, move: VolumeMove) -> None:
 
 
 def _arrived(before: Volume, after: Volume) -> bool:
-    """Whether a move has come to its end."""
+    """Return whether a move has completed."""
     return (
         before.move is not None
-        and not before.move.snapshot  # the former home's data are none of it
+        and not before.move.snapshot  # a restore does not come from the previous home
         and before.move.phase in ("finishing", "finished")  # not `volume update --node` during the copy
         and after.node_id == before.move.to != before.node_id
     )

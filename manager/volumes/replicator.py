@@ -30,12 +30,12 @@ succeed does not keep its service frozen or its disks busy."""
 
 @dataclass(eq=False)
 class VolumeReplicator(ScheduledWork):
-    """Makes replicas for as long as this manager leads."""
+    """Refreshes due replicas while this manager is the leader."""
 
     _not_before: dict[tuple[str, str], float] = field(
         init=False, default_factory=dict[tuple[str, str], float]
     )
-    """After a failure: by the id of the group's first volume and the target node."""
+    """Earliest retry time after a failure, keyed by the id of the group's first volume and the target node."""
 
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
         now = self._clock.now()

@@ -1,4 +1,4 @@
-"""What the leader's work on volumes has in common, whether they move or are kept."""
+"""Base classes for the leader's work on volumes: moves, replicas and backups."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from pyswarm.objects import Node, NodeState, Volume
 POLL = 60.0
 """Seconds between checks of what is due when nothing changes."""
 AT_ONCE = 2
-"""Volumes that are copied at a time."""
+"""Maximum number of volumes copied concurrently."""
 
 
 @dataclass(eq=False)
 class VolumeWork:
-    """Goes on for as long as this manager leads."""
+    """Work on volumes that runs while this manager is the leader."""
 
     _controller: Controller
     _broker: LogBroker
@@ -43,7 +43,7 @@ class VolumeWork:
     def _start(
         self, group: asyncio.TaskGroup, volumes: Sequence[Volume], work: Coroutine[None, None, None]
     ) -> None:
-        """The volumes are free for other work when this has ended, also if it is cancelled before it begins."""
+        """Start `work` and mark the volumes as busy until it ends, even if it is cancelled before it begins."""
 
         def ended(_: object) -> None:
             for volume in volumes:
@@ -68,7 +68,7 @@ class VolumeWork:
 
 @dataclass(eq=False)
 class ScheduledWork(VolumeWork, ABC):
-    """Work on volumes that comes due from time to time. A volume that begins to move is left to `VolumeMover`."""
+    """Periodic work on volumes. It is cancelled for a volume that begins to move, which `VolumeMover` handles."""
 
     async def run(self) -> None:
         """Find what is due, and do it."""
@@ -81,7 +81,7 @@ class ScheduledWork(VolumeWork, ABC):
 
     @abstractmethod
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
-        """Start what is due, and return the seconds until more is."""
+        """Start the work that is due, and return the seconds until more is due."""
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
@@ -102,8 +102,8 @@ class ScheduledWork(VolumeWork, ABC):
         node_id: str = "",
         kept: Mapping[str, str] | None = None,
     ) -> None:
-        """Change the records in one transaction, unless their home has changed. `kept` names, by volume, the data that
-        the node has kept as volumes of their own."""
+        """Update the volumes' records in one transaction, skipping any whose home has changed. `kept` gives, by volume,
+        the name under which the node kept its previous data as a separate volume."""
 
         def write(tx: Transaction) -> None:
             for volume in volumes:

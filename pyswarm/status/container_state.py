@@ -1,8 +1,7 @@
-"""What state a container is in, in docker's words; pure.
+"""Pure functions that compute a container's state in Docker's terms.
 
-A container is a task that has come to a node. One that was made by hand stays what it is from one run to the next: its
-state is that of its newest task, and before the first one it is `created`.
-"""
+A container is a task that has been assigned to a node. A standalone container keeps its identity across runs: its state
+is that of its newest task, or `created` before the first one."""
 
 from __future__ import annotations
 
@@ -14,12 +13,13 @@ from pyswarm.objects import Task, TaskState, TaskStatus, terminal
 State = Literal["created", "running", "paused", "restarting", "removing", "exited", "dead"]
 STATES = ("created", "running", "paused", "restarting", "removing", "exited", "dead")
 LIVE = ("running", "paused", "restarting")
-"""Those that `ps` shows without `--all`."""
+"""The states that `ps` shows without `--all`."""
 
 
 def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> State:
-    """The state of a task's container; None for one made by hand that was never started. `again`: should it have ended,
-    another one follows."""
+    """Return the state of a task's container. `task` is None for a standalone container that was never started.
+
+    `by_hand` marks a standalone container. `again` means that a new task follows if this one has ended."""
     if task is None:
         return "created"
     status = task.status
@@ -35,17 +35,17 @@ def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> S
 
 
 def began(status: TaskStatus) -> bool:
-    """Whether the container has ever had a process."""
+    """Return whether the container's process was ever started."""
     return bool(status.started_at) or status.exit_code is not None
 
 
 def health(status: TaskStatus) -> str:
-    """What its health check has found; "" without one. What does not run is `unhealthy`."""
+    """Return the container's health, or "" if it has no health check. An exited container is `unhealthy`."""
     return "unhealthy" if status.health and terminal(status.state) else status.health
 
 
 def described(task: Task | None, now: float, *, by_hand: bool = False, again: bool = False) -> str:
-    """`Up 5 minutes (healthy)`, `Exited (1) 2 hours ago`, `Created`."""
+    """Return Docker's status text, such as `Up 5 minutes (healthy)`, `Exited (1) 2 hours ago` or `Created`."""
     status = task.status if task is not None else TaskStatus()
     match state(task, by_hand=by_hand, again=again):
         case "running" | "paused" as what:
@@ -71,8 +71,7 @@ def _ended(status: TaskStatus, now: float) -> str:
 
 
 def not_started(reason: str, otherwise: int = 126) -> int:
-    """docker's exit code for the runtime's reason why a command could not be started: 127 for one that is not there,
-    126 for one that may not be run."""
+    """Return Docker's exit code for a runtime error at start: 127 if the command is missing, 126 if not executable."""
     words = reason.lower()
     if "not found" in words or "no such file" in words:
         return 127

@@ -1,4 +1,4 @@
-"""Which data a command would delete or leave behind, and which volumes it has to spare; pure."""
+"""Pure functions that find the data a command would delete or leave behind, and the volumes that it must keep."""
 
 from __future__ import annotations
 

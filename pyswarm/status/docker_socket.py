@@ -1,8 +1,7 @@
-"""Docker's socket in containers: who asks for it, and which nodes have it to give; pure.
+"""Pure functions for the Docker socket in containers: which containers mount it, and which nodes provide it.
 
-Whoever has the manager's socket rules the cluster. So managers give it to containers that mount it, and workers only
-where a person has said so.
-"""
+Access to a manager's socket gives full control of the cluster. So managers provide it to any container that mounts it,
+but workers only if a user has enabled that."""
 
 from __future__ import annotations
 
@@ -10,21 +9,22 @@ from pyswarm.objects import Node
 from pyswarm.specs import ContainerSpec, Mount
 
 PATHS = ("/var/run/docker.sock", "/run/docker.sock")
-"""Where programs expect Docker's Engine API. A bind of it leads to pyswarm's own."""
+"""The paths at which programs expect Docker's Engine API. A bind mount of one of them gets pyswarm's socket."""
 NODE_LABEL = "pyswarm.docker-socket"
-"""On a worker, with the value `true`: containers there may have the managers' socket."""
+"""Node label that, when `true` on a worker, lets its containers use the managers' socket."""
 
 
 def mounted(container: ContainerSpec) -> tuple[Mount, ...]:
-    """The container's binds of Docker's socket."""
+    """Return the container's bind mounts of the Docker socket."""
     return tuple(mount for mount in container.mounts if mount.type == "bind" and mount.source in PATHS)
 
 
 def shared_with(node: Node) -> bool:
-    """Whether containers on the worker may have the managers' socket."""
+    """Return whether containers on the worker may use the managers' socket."""
     return node.spec.labels.get(NODE_LABEL, "").lower() == "true"
 
 
 def found_on(node: Node) -> bool:
-    """Whether anybody answers at Docker's socket there: a manager, the managers from afar, or a Docker beside them."""
+    """Return whether the node serves the Docker socket: as a manager, by relay to the managers, or by a local
+    dockerd."""
     return node.role == "manager" or shared_with(node) or node.description.docker_socket

@@ -1,4 +1,4 @@
-"""How many of a service's tasks run, and how many should: the numbers that every list of services shows. Pure."""
+"""Pure functions that count a service's running and desired tasks, as shown in every list of services."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from pyswarm.status.tasks import by_slot, is_job, last_made, of_service, running
 
 @dataclass(frozen=True, slots=True)
 class ServiceCounts:
-    """How many of a service's tasks run, should run, and have completed (those of jobs, and of services that run
-    once: what is done is not to run any more)."""
+    """The numbers of a service's running, desired and completed tasks. Tasks complete in jobs and in services that run
+    once; a completed task is no longer desired."""
 
     running: int = 0
     desired: int = 0
@@ -20,7 +20,7 @@ class ServiceCounts:
 
 
 def count_tasks(service: Service, tasks: Sequence[Task]) -> ServiceCounts:
-    """The counts that `service ls` shows, from the service's own tasks."""
+    """Return the counts that `service ls` shows, given the service's own tasks."""
     mode, mine = service.spec.mode, of_service(service, tasks)
     up = sum(running(task) and wanted(task) for task in mine)
     if is_job(service):
@@ -41,8 +41,8 @@ def _complete(task: Task | None) -> bool:
 
 
 def _done(service: Service, tasks: Iterable[Task]) -> int:
-    """The slots that were to run until they end well, and have. One that is always to run is missed, also when it has
-    used up its restarts."""
+    """Return the number of slots that were meant to run until they succeed, and did. A slot that should always run
+    counts as missing, even after it has used up its restarts."""
     if service.spec.task.restart.condition == "any":
         return 0
     slots = by_slot(task for task in tasks if task.desired_state < TaskState.REMOVE)
@@ -50,7 +50,7 @@ def _done(service: Service, tasks: Iterable[Task]) -> int:
 
 
 def counts_of(services: Iterable[Service], tasks: Iterable[Task]) -> dict[str, ServiceCounts]:
-    """The counts of several services by id, from the tasks of all."""
+    """Return the counts of several services by id, given the tasks of all of them."""
     by_service: dict[str, list[Task]] = {}
     for each in tasks:
         by_service.setdefault(each.service_id, []).append(each)

@@ -1,10 +1,8 @@
-"""Whether an ended task gets a successor, when, and what the successor must remember.
+"""Decides whether and when an ended task is replaced, and which counters its replacement inherits.
 
-Swarm's policy (condition, delay 5 s, max_attempts, window), and an exponential back-off for crash loops: the
-n-th crash in a row waits delay * 2**(n-1), at most `max_delay` (300 s, or `delay` if that is more). A task
-that ran for a minute and for twice the delay that it had waited counts as well and begins anew; one that
-ended with success is never a crash.
-"""
+Implements Swarm's restart policy (condition, delay 5 s, max_attempts, window), plus exponential backoff for crash
+loops: the n-th consecutive crash waits delay * 2**(n-1), at most `max_delay` (300 s, or `delay` if that is longer). The
+backoff resets when a task has run for a minute and for twice its previous delay. A successful exit is never a crash."""
 
 from __future__ import annotations
 
@@ -17,16 +15,16 @@ from pyswarm.status.tasks import SELF_ENDED, ended_at, is_job, ran_for
 DEFAULT_DELAY = 5.0
 DEFAULT_MAX_DELAY = 300.0
 STABLE = 60.0
-"""Seconds that a task must have run, at least, to end a crash loop."""
+"""Minimum seconds that a task must run to end a crash loop."""
 REJECTIONS = 4
-"""Failures in a row after which a task that its node cannot even start is held for broken."""
+"""Consecutive failures after which a task that its node cannot even start is considered broken."""
 CRASHES = 5
-"""The same for one that starts: it may wait for another to be ready."""
+"""The same limit for a task that does start. It is higher, because the task may need another one to be ready."""
 
 
 @dataclass(frozen=True, slots=True)
 class Succession:
-    """What a successor inherits: its delay from now on, and the counters."""
+    """The start delay, counted from now, and the counters that a replacement task inherits."""
 
     delay: float = 0.0
     restarts: int = 0
@@ -41,8 +39,8 @@ def base_delay(policy: RestartPolicy) -> float:
 
 
 def crash_delay(policy: RestartPolicy, crashes: int) -> float:
-    """Seconds to wait after the n-th crash in a row (n from 1). Without a delay the first restart is at
-    once, and the back-off begins at a second with the next."""
+    """Return the seconds to wait after the n-th consecutive crash (n starts at 1). With a delay of 0, the first restart
+    is immediate and the backoff starts at one second with the next."""
     base = base_delay(policy)
     cap = max(base, DEFAULT_MAX_DELAY if policy.max_delay is None else policy.max_delay)
     if not base:
@@ -51,10 +49,9 @@ def crash_delay(policy: RestartPolicy, crashes: int) -> float:
 
 
 def should_restart(task: Task, service: Service) -> bool:
-    """Whether the slot of a task that is wanted no more, or has ended, gets another one.
+    """Return whether a task that has ended, or is no longer wanted, is replaced in its slot.
 
-    Decided as of the moment the task ended, so that the answer does not change afterwards.
-    """
+    The policy is evaluated at the time that the task ended, so the result does not change later."""
     policy = service.spec.task.restart
     if policy.condition == "none":
         return False
@@ -66,12 +63,12 @@ def should_restart(task: Task, service: Service) -> bool:
 
 
 def followed(task: Task, service: Service) -> bool:
-    """Whether the managers put another task in the place of one that has ended, now or when its delay is over."""
+    """Return whether the managers replace an ended task, either now or after its restart delay."""
     return not service.spec.stopped and not service.pending_delete and should_restart(task, service)
 
 
 def _attempts(task: Task, policy: RestartPolicy, at: float) -> tuple[float, int]:
-    """Start of the window that `at` lies in, and the restarts in it so far."""
+    """Return the start of the restart window that contains `at`, and the number of restarts in it so far."""
     if not policy.window:
         return task.window_start, task.restarts + task.status.offline_restarts
     if not task.window_start or at - task.window_start > policy.window:
@@ -80,7 +77,7 @@ def _attempts(task: Task, policy: RestartPolicy, at: float) -> tuple[float, int]
 
 
 def after_end(task: Task, service: Service) -> Succession:
-    """For the successor, of the same spec, of a task that ended by itself."""
+    """Return the delay and counters for the replacement, with the same spec, of a task that ended on its own."""
     policy = service.spec.task.restart
     start, attempts = _attempts(task, policy, ended_at(task))
     crashed = task.status.state != TaskState.COMPLETE
@@ -97,14 +94,14 @@ def after_end(task: Task, service: Service) -> Succession:
 
 
 def fails_each_time(task: Task, former: Task | None, now: float) -> bool:
-    """Whether a task that pauses before its start follows so many failures that it is as good as hopeless. `former` is
-    the one before it in its slot."""
+    """Return whether a task in its restart delay follows so many failures that it is unlikely to succeed. `former` is
+    the previous task in its slot."""
     rejected = former is not None and former.status.state == TaskState.REJECTED
     return task.not_before > now and task.backoff >= (REJECTIONS if rejected else CRASHES)
 
 
 def after_eviction(task: Task) -> Succession:
-    """For the successor of a task that did nothing wrong: no delay, nothing counted."""
+    """Return the counters for the replacement of an evicted task: there is no delay, and no restart is counted."""
     return Succession(
         0.0, task.restarts, task.backoff, task.window_start, task.window_restarts, task.failing_since
     )

@@ -1,4 +1,4 @@
-"""What a task is to its service: wanted or not, alive or ended, since when, and which slot it is a shot at."""
+"""Helpers that classify tasks: whether they are wanted or live, when they ran, and which slot they belong to."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ GLOBAL_KINDS = ("global", "global-job")
 ACTIVE_UPDATE = ("updating", "rollback_started")
 PAUSED_UPDATE = ("paused", "rollback_paused")
 SELF_ENDED = (TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED)
-"""States that a task reaches by itself, and not because it was told to stop or its node was lost."""
+"""The terminal states that a task reaches on its own, rather than by being stopped or losing its node."""
 WENT_WRONG = (TaskState.FAILED, TaskState.REJECTED, TaskState.ORPHANED)
-"""Ends that people are told of as failures."""
+"""The terminal states that are reported to users as failures."""
 
 
 def is_job(service: Service) -> bool:
@@ -27,7 +27,7 @@ def is_global(service: Service) -> bool:
 
 
 def updating(service: Service) -> bool:
-    """Whether an update or a rollback of the service is going on (and is not paused)."""
+    """Return whether an update or rollback of the service is in progress and not paused."""
     return service.update_status is not None and service.update_status.state in ACTIVE_UPDATE
 
 
@@ -39,12 +39,12 @@ def held_up(service: Service) -> bool:
 
 
 def slot_key(task: Task) -> str:
-    """What a task is one shot of: its service's slot, or its node's copy of a global service."""
+    """Return the key of a task's slot: the service and slot number or, for a global service, the service and node."""
     return f"{task.service_id}/{task.slot}" if task.slot else f"{task.service_id}/@{task.node_id}"
 
 
 def by_slot(tasks: Iterable[Task]) -> list[list[Task]]:
-    """The tasks of each slot, in the order in which they come."""
+    """Group tasks by slot, keeping their order."""
     slots: dict[str, list[Task]] = {}
     for task in tasks:
         slots.setdefault(slot_key(task), []).append(task)
@@ -52,24 +52,24 @@ def by_slot(tasks: Iterable[Task]) -> list[list[Task]]:
 
 
 def iteration_of(service: Service) -> int:
-    """The number of a job's latest run."""
+    """Return the number of a job's latest run."""
     return service.job_status.iteration if service.job_status is not None else 0
 
 
 def of_service(service: Service, tasks: Iterable[Task]) -> list[Task]:
-    """Those that count for the service now: of a job, the ones of its latest run."""
+    """Return the service's current tasks. For a job, these are only the tasks of its latest run."""
     mine = [task for task in tasks if task.service_id == service.id]
     iteration = iteration_of(service)
     return [task for task in mine if (task.job_iteration or 0) == iteration] if is_job(service) else mine
 
 
 def wanted(task: Task) -> bool:
-    """Whether nothing has been said against the task."""
+    """Return whether the task has not been told to stop."""
     return task.desired_state <= TaskState.COMPLETE
 
 
 def live(task: Task) -> bool:
-    """Wanted, and not ended."""
+    """Return whether the task is wanted and has not ended."""
     return wanted(task) and alive(task.status.state)
 
 
@@ -78,39 +78,38 @@ def running(task: Task) -> bool:
 
 
 def holds_resources(task: Task) -> bool:
-    """Whether the task is, or may still be, on its node."""
+    """Return whether the task occupies, or may still occupy, its node."""
     return bool(task.node_id) and TaskState.ASSIGNED <= task.status.state <= TaskState.RUNNING
 
 
 def fits_nowhere(task: Task) -> bool:
-    """Whether the task was found no node, or no address: `status.err` says why. It is tried again."""
+    """Return whether no node or address could be found for the task. `status.err` has the reason; it is retried."""
     return live(task) and task.status.state <= TaskState.PENDING and bool(task.status.err)
 
 
 def lost(node: Node | None) -> bool:
-    """Whether nobody can say any more what the node does: what it would have to confirm is not waited for."""
+    """Return whether the node is down or removed, so that its confirmations are not waited for."""
     return node is None or node.status.state == NodeState.DOWN
 
 
 def age_order(task: Task) -> tuple[float, bool, str]:
-    """Sorts the tasks of a slot from the oldest to the newest; of those made at one moment the wanted last."""
+    """Sort key for a slot's tasks, oldest first. Among tasks created at the same time, the wanted one comes last."""
     return task.meta.created_at, wanted(task), task.id
 
 
 def last_made(tasks: Iterable[Task]) -> Task | None:
-    """Of the tasks of a slot, or the runs of a container made by hand: the one that docker's clients are shown."""
+    """Return the newest task of a slot or standalone container. This is the task that Docker clients see."""
     return max(tasks, key=lambda task: (task.meta.created_at, task.id), default=None)
 
 
 def _by_our_clock(task: Task, reported: float) -> float:
-    """A time that an agent reported, when its clock is wrong: not before the task was made, nor after the
-    managers wrote down what they had heard of it."""
+    """Clamp a time reported by an agent, whose clock may be wrong, between the task's creation and its last update."""
     latest = task.meta.updated_at or reported
     return max(task.meta.created_at, min(reported, latest))
 
 
 def ended_at(task: Task) -> float:
-    """When the task ended, by the managers' clock."""
+    """Return when the task ended, by the managers' clock."""
     return _by_our_clock(task, task.status.finished_at or task.status.timestamp)
 
 
@@ -121,12 +120,12 @@ def _got_running(task: Task) -> float:
 
 
 def running_since(task: Task) -> float:
-    """When the task got RUNNING, by the managers' clock; 0 if it never did."""
+    """Return when the task reached RUNNING, by the managers' clock; 0 if it never did."""
     since = _got_running(task)
     return _by_our_clock(task, since) if since else 0.0
 
 
 def ran_for(task: Task) -> float | None:
-    """Seconds from RUNNING to the end, by its node's clock; None if it never got RUNNING."""
+    """Return the seconds from RUNNING to the task's end, by its node's clock; None if it never reached RUNNING."""
     since = _got_running(task)
     return (task.status.finished_at or task.status.timestamp) - since if since else None

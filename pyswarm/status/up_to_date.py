@@ -1,9 +1,8 @@
-"""Whether a task is what its service asks for: one answer for managers, command line and Engine API; pure.
+"""Pure functions that decide whether a task matches its service's spec, shared by managers, CLI and Engine API.
 
-No reason to replace a task are another version of an equal task spec (a scaling, a label of the service), the
-registry's credentials, the restart policy (the managers apply it), ports in ingress mode (the nodes apply them), and a
-placement that the task's node meets.
-"""
+A task is not replaced because of: a new spec version with an equal task spec (scaling, a service label), registry
+credentials, the restart policy (the managers apply it), ingress ports (the nodes apply them), or a placement that its
+node still satisfies."""
 
 from __future__ import annotations
 
@@ -17,7 +16,7 @@ from pyswarm.validation.constraints import node_matches
 
 
 class Cluster(Protocol):
-    """What else decides: the nodes, and the services that one depends on."""
+    """The other inputs to the decision: the nodes, and the services that a service depends on."""
 
     def node(self, id: str) -> Node | None: ...
     def service_named(self, name: str) -> Service | None: ...
@@ -25,7 +24,7 @@ class Cluster(Protocol):
 
 @dataclass(slots=True)
 class Known:
-    """The same for those who have asked the managers: nodes and services by id."""
+    """A `Cluster` for clients, filled with the nodes and services (by id) fetched from the managers."""
 
     nodes: dict[str, Node] = field(default_factory=dict[str, Node])
     services: dict[str, Service] = field(default_factory=dict[str, Service])
@@ -39,19 +38,19 @@ class Known:
 
 @dataclass(slots=True)
 class Matcher:
-    """Tells of tasks whether they are what one service wants now, comparing each version of its spec only once."""
+    """Checks whether tasks match one service's current spec. Each spec version is compared only once."""
 
     cluster: Cluster
     service: Service
     stale_before: float = field(init=False)
-    """Tasks that run since before this time follow a dependency that was updated (`restart: true`)."""
+    """Tasks running since before this time must restart, because a dependency with `restart: true` was updated."""
     _equal: dict[int, tuple[bool, bool]] = field(init=False, default_factory=dict[int, tuple[bool, bool]])
 
     def __post_init__(self) -> None:
         self.stale_before = _stale_before(self.cluster, self.service)
 
     def clean(self, task: Task) -> bool:
-        """Whether the task may stay as it is."""
+        """Return whether the task is up to date and need not be replaced."""
         if self.stale_before and 0 < running_since(task) < self.stale_before:
             return False
         if task.spec_version == self.service.spec_version:
@@ -74,8 +73,9 @@ class Matcher:
 
 
 def _stale_before(cluster: Cluster, service: Service) -> float:
-    """When the last completed update of a dependency with `restart: true` began (its own tasks were replaced since,
-    and ours that started later have waited for them), or when the dependency was created anew."""
+    """Return the latest time at which a dependency with `restart: true` was recreated or began a completed update.
+
+    The update's start is enough: tasks of this service that started later waited for the dependency's new tasks."""
     latest = 0.0
     for dep in service.spec.depends_on:
         other = cluster.service_named(dep.service) if dep.restart else None
@@ -89,13 +89,13 @@ def _stale_before(cluster: Cluster, service: Service) -> float:
 
 
 def up_to_date(service: Service, task: Task) -> bool:
-    """Whether the task does what the service asks for, wherever it runs: for those who know nothing else."""
+    """Return whether the task matches the service's spec, ignoring placement. For callers without cluster state."""
     return task.spec_version == service.spec_version or same_work(task, service.spec)
 
 
 def same_work(task: Task, spec: ServiceSpec) -> bool:
-    """Whether the task does what `spec` says, its placement aside. A container made by hand goes on with other limits
-    and on other networks: its node changes them in place."""
+    """Return whether the task matches `spec`, ignoring placement. A standalone container also matches with different
+    limits or networks, because its node changes those in place."""
     said = spec.task
     if task.layer:
         wanted = said.container

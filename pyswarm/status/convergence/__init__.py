@@ -1,2 +1,2 @@
-"""Services on their way to what their specs say: how far one is (`progress`), waiting until they are there (`wait`),
-and when that is of no more use (`giving_up`)."""
+"""Convergence of services to their specs: measuring it (`progress`), waiting for it (`wait`), and deciding when to stop
+waiting (`deadline`)."""

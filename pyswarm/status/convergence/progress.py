@@ -152,7 +152,7 @@ class _Look:
         return keeps_tasks(node, self.service) and live(task) and holds_resources(task)
 
     def done(self, slot: Sequence[Task]) -> Task | None:
-        """The task that makes its slot done, if there is one."""
+        """Return the task that completes its slot, if there is one."""
         if is_job(self.service):
             return next((task for task in slot if task.status.state == TaskState.COMPLETE), None)
         for task in slot:
@@ -163,7 +163,7 @@ class _Look:
         return newest if over and self._matcher.clean(newest) else None
 
     def left(self, slot: Sequence[Task]) -> bool:
-        """Whether something is still to happen in a slot that is not done."""
+        """Return whether anything is still expected to happen in a slot that is not done."""
         newest = slot[0]
         if any(holds_resources(task) for task in slot if not wanted(task)):
             return True

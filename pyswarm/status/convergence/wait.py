@@ -28,7 +28,7 @@ _KINDS = ("node", "service", "task")
 
 
 class NotConverged(PyswarmError):
-    """The wait ended without every service being as desired; the text says which, and why."""
+    """The wait ended before every service converged. The message names the services and the reasons."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,7 +36,7 @@ class Wait:
     """The services to wait for, and for how long."""
 
     services: Sequence[str]
-    """Ids."""
+    """Service ids."""
     timeout: float | None = None
     """Seconds; None waits until the services converge, fail, or stop making progress."""
     rolling_back: bool = False
@@ -95,7 +95,7 @@ class _Watched:
                 self.removed.append(found.spec.name)
 
     def assess(self, now: float, rolling_back: bool) -> list[Progress]:
-        """How far each of the services is."""
+        """Return the progress of each awaited service."""
         mine = [service for each in self.ids if (service := self.known.services.get(each)) is not None]
         return [
             assess(service, self.tasks[service.id].values(), now, self.known, rolling_back=rolling_back)
@@ -111,16 +111,15 @@ class View(Protocol):
         ...
 
     def finish(self, found: Sequence[Progress]) -> None:
-        """All have converged."""
+        """Show that all services have converged."""
         ...
 
 
 async def converged(client: Client, what: Wait, clock: Clock, view: View) -> None:
     """Return when every service has converged and stayed so for its monitor period.
 
-    Raises NotConverged when one cannot (paused, rolled back, given up), when none gets any further, and when the time
-    is over.
-    """
+    Raises NotConverged if a service cannot converge (its update is paused or rolled back, or a task will not be
+    restarted), if none makes progress, or on timeout."""
     watched = _Watched(what.services)
     async with run_concurrently(watched.follow(client)) as (follower,):
         await _watch(client, what, clock, watched, view, follower)
@@ -165,7 +164,7 @@ async def _watch(
 
 
 async def _changed(watched: _Watched, follower: asyncio.Future[None]) -> None:
-    """Return when something happened, the follower failed, or it is time to look at the clock again."""
+    """Wait until an event arrives, the event follower fails, or TICK has passed."""
     async with run_concurrently(watched.changed.wait()) as (waiter,):
         await until_first(waiter, follower, timeout=TICK)
 
@@ -173,7 +172,7 @@ async def _changed(watched: _Watched, follower: asyncio.Future[None]) -> None:
 def _unstable(
     watched: _Watched, found: Sequence[Progress], stable_since: dict[str, float], clock: Clock
 ) -> float:
-    """Seconds until every stable service has been so for its monitor period; 0 if that is over."""
+    """Return the seconds until every converged service has completed its monitor period; 0 if all have."""
     longest = 0.0
     by_name = {service.spec.name: service for service in watched.known.services.values()}
     for each in found:
@@ -222,7 +221,7 @@ async def last_lines(client: Client, task: str) -> list[str]:
 
 
 def reason_of(lag: Lagging) -> str:
-    """`web.2: pending: no suitable node`."""
+    """Return a line about a lagging slot, such as `web.2: pending: no suitable node`."""
     return f"{lag.name}: {lag.state}" + (f": {lag.reason}" if lag.reason else "")
 
 
