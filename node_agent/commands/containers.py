@@ -127,7 +127,7 @@ class ContainerCommands:
     async def _commit(self, asked: ask.Commit, exchange: Exchange) -> ask.Identified:
         return {"id": await self._containers.commit(target(asked), asked)}
 
-    # ------------------------------------------------------------------------------ made by hand
+    # ------------------------------------------------------------------------------ standalone containers
 
     async def _update(self, asked: ask.UpdateContainer, exchange: Exchange) -> ask.Nothing:
         await self._containers.update(target(asked))

@@ -65,7 +65,7 @@ class ImageCommands:
             **on(ask.ImportImage, self._import),
         }
 
-    # ------------------------------------------------------------------------------ looking
+    # ------------------------------------------------------------------------------ inspecting
 
     async def _list(self, asked: ask.ListImages, exchange: Exchange) -> list[ask.Struct]:
         return [_summary(image) for image in await self._images.list(all_images=asked.all, users=asked.users)]

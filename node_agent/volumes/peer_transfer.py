@@ -76,7 +76,7 @@ class Direct:
         self._unreached: dict[str, float] = {}
         """By address: the time of the last failed connection attempt."""
 
-    # ------------------------------------------------------------------------------ the end that gets it
+    # ------------------------------------------------------------------------------ receiving
 
     @asynccontextmanager
     async def expect(self, coming: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
@@ -163,7 +163,7 @@ class Direct:
                 await _unless_broken(moving, receiver.extract(archive))
                 await moving
 
-    # ------------------------------------------------------------------------------ the end that has it
+    # ------------------------------------------------------------------------------ sending
 
     async def reach(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
         """Connect to a node that expects a pass. Returns None if it is unreachable."""
