@@ -42,7 +42,7 @@ MISTAKES = [
     ("service create --limit-memory lots nginx", "invalid size 'lots'", "512m"),
     ("service ls --filter foo=bar", "invalid filter 'foo'", "one of id, label, name"),
     ("service ls --format {{.Nme}}", "can't evaluate field Nme", ".Name"),
-    ("service rollback web", "no previous version", "go back to"),
+    ("service rollback web", "no previous version", "roll back to"),
     ("node update --availability drained alpha", "'drained' is not one of", "'drain'"),
     ("secret create password", "standard input is empty", "specify a file"),
     ("restart web", "a container belongs to its service", "pyswarm service update --force"),
