@@ -102,7 +102,7 @@ def own_addresses(config: NodeConfig) -> set[str]:
 def begin_anew(config: NodeConfig) -> None:
     """Terminate this process and the manager's, because all their components use the old address. Both are restarted
     immediately."""
-    log.warning("this node's address is %s now: its daemons begin anew with it", config.data_path_addr)
+    log.warning("this node's address has changed to %s: restarting its daemons", config.data_path_addr)
     if manager := supervisor.holder(config.run / "manager.lock"):
         with suppress(ProcessLookupError):
             os.kill(manager, signal.SIGTERM)

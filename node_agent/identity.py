@@ -72,10 +72,10 @@ class Identity:
             try:
                 await self._step()
             except Unavailable as error:
-                log.info("the node's identity is to change, but: %s", error)
+                log.info("cannot change this node's role or certificate: %s", error)
                 pause = RETRY
             except PyswarmError as error:
-                log.warning("the node's identity is to change, but: %s", error)
+                log.warning("cannot change this node's role or certificate: %s", error)
             try:
                 async with asyncio.timeout(pause):
                     await self._news.wait()
@@ -124,7 +124,7 @@ class Identity:
         pki.load_certificates(roots)
         write_private(config.certs / "ca.pem", roots.encode())
         log.info(
-            "this node trusts another set of root CAs: %s", ", ".join(map(pki.root_digest, pki.split(roots)))
+            "this node's trusted root CAs have changed: %s", ", ".join(map(pki.root_digest, pki.split(roots)))
         )
         return True
 

@@ -320,7 +320,7 @@ class Agent:
             if isinstance(error, Fatal):
                 nodeconfig.save(self._config)
             else:
-                log.warning("the settings cannot be written, and are kept in memory: %s", error)
+                log.warning("cannot write the node's settings, so they are kept only in memory: %s", error)
         nodeconfig.keep_copy(self._config)
         if changes.keys() & {"managers", "role"}:
             self._other_managers.set()
@@ -430,11 +430,9 @@ class Agent:
             await asyncio.sleep(COLLECT_PERIOD)
             try:
                 if gone := await self._images.collect(self._images_in_use()):
-                    log.warning(
-                        "the disk is nearly full: removed %d images that nothing here uses", len(gone)
-                    )
+                    log.warning("the disk is nearly full: removed %d unused images", len(gone))
             except PyswarmError as error:
-                log.warning("cannot make room on the disk: %s", error)
+                log.warning("cannot free disk space: %s", error)
 
     async def _renew_wireguard_key(self, session: Session) -> None:
         """Renew the WireGuard key when it is due, and report a new key or that WireGuard was installed or removed."""

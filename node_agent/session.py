@@ -462,7 +462,7 @@ class Session:
         async with asyncio.TaskGroup() as group:
             async for demand in demands:
                 group.create_task(self._answer(stub, demand))
-            raise Unavailable("the manager ended the demands")
+            raise Unavailable("the manager closed the request stream")
 
     async def _answer(self, stub: Stub, demand: Demand) -> None:
         """Serve one stream request. A failure affects only that request, not the session."""

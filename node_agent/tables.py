@@ -40,7 +40,7 @@ class Tables:
             table = self.networks.get(change.network_id)
             if table is None:
                 raise Unavailable(
-                    f"the managers changed network {change.network_id}, which this node was not told"
+                    f"received a change to network {change.network_id}, whose table this node does not have"
                 )
             self.networks[change.network_id] = changed_table(table, change)
         for network_id in told.removed_networks:

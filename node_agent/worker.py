@@ -185,7 +185,7 @@ class Worker:
         """Stop a task that the managers will reschedule elsewhere, with a grace period of at most `grace` seconds."""
         supervisor = self._supervisors[task_id]
         if supervisor.desired < TaskState.SHUTDOWN:
-            _log.warning("stopping task %s: no manager was heard of for too long", task_id)
+            _log.warning("stopping task %s: no manager has been reachable for too long (fencing)", task_id)
             own = supervisor.grace
             supervisor.how_to_stop = Stopping(grace=min(grace, own) if own >= 0 else grace)
             supervisor.desired = TaskState.SHUTDOWN
@@ -340,7 +340,7 @@ class Worker:
                 dict(self._dependencies.tables.networks), self._dependencies.tables.ingress, local
             )
         except (PyswarmError, OSError):
-            _log.exception("the network's tables could not be applied; they are tried again")
+            _log.exception("cannot apply the network tables; will retry")
             return False
         return True
 
@@ -453,7 +453,7 @@ class Worker:
             for drift in await self._network.repair():
                 _log.warning("network: corrected %s", drift)
         except (PyswarmError, OSError):
-            _log.exception("the network could not be compared with what it should be")
+            _log.exception("cannot check the network for drift")
 
     async def release_images(self) -> None:
         """Unmount the images that no task here uses, immediately."""

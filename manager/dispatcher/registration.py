@@ -100,7 +100,7 @@ def believed(status: TaskStatus) -> TaskStatus:
     finite."""
     times = (status.timestamp, status.started_at, status.finished_at, status.running_since)
     if not all(map(math.isfinite, times)):
-        raise Invalid("a task's status carries a time that is none")
+        raise Invalid("a task's status has a time that is not a finite number")
     if status.reason is not None and not _storable(status.reason):
         status = replace(status, reason=None)
     if status.image_volumes:

@@ -429,7 +429,7 @@ class Dispatcher:
         try:
             deltas.put_nowait(delta)
         except asyncio.QueueFull:
-            log.warning("node %s does not take its assignments: cutting its stream", node_id)
+            log.warning("node %s is not reading its assignments: closing its stream", node_id)
             cut_off(deltas)
 
     # ------------------------------------------------------------------------------ status

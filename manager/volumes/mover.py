@@ -96,7 +96,7 @@ class VolumeMover(VolumeWork):
             if done != move:
                 await self._controller.submit(lambda tx: noted(tx, volume, done))
         except (Conflict, Unavailable) as error:  # the next attempt repeats it, possibly under a new leader
-            log.info("volume %s: how far it is could not be written down: %s", volume.spec.name, error)
+            log.info("volume %s: cannot record the move's progress: %s", volume.spec.name, error)
             await asyncio.sleep(RETRY)
 
     async def _done(self, volume: Volume, move: VolumeMove) -> VolumeMove:
@@ -109,7 +109,7 @@ class VolumeMover(VolumeWork):
                     return await self._ahead(copy, volume, move)
                 return await self._rest(copy, volume, move)
         except Unavailable as error:  # the reconciler aborts the move if a node stays down
-            log.info("volume %s: the copy broke off: %s", copy.name, error)
+            log.info("volume %s: the transfer was interrupted: %s", copy.name, error)
             await asyncio.sleep(RETRY)
             return move
         except PyswarmError as error:

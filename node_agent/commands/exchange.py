@@ -51,7 +51,7 @@ class Exchange:
             if piece.eof:
                 return
             yield piece.verb, piece.data
-        raise Unavailable("the other node's copy broke off")
+        raise Unavailable("the image transfer from the other node was interrupted")
 
     async def save(self, path: Path) -> None:
         """Write the command's input data to a file."""

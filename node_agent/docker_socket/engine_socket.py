@@ -37,9 +37,9 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
             try:
                 if not _same(own, task.status.pid, mount.target):
                     mounts.bind_anew(own, task.status.pid, mount.target, read_only=mount.read_only)
-                    log.info("%s has the manager's new socket", task.name)
+                    log.info("%s now has the restarted manager's socket", task.name)
             except OSError as error:
-                log.warning("%s keeps the socket of a manager that has ended: %s", task.name, error)
+                log.warning("cannot give %s the restarted manager's socket: %s", task.name, error)
 
 
 def _same(own: Path, pid: int, target: str) -> bool:

@@ -63,7 +63,7 @@ class ContainerHealth:
                 code, output = await self._run(policy)
             # The agent ran out of a resource, which does not mean that the container is unhealthy.
             except OSError as error:
-                _log.warning("task %s: its health cannot be asked for: %s", self._task_id, error)
+                _log.warning("task %s: cannot run its health check: %s", self._task_id, error)
                 health = replace(health, last_at=self._clock.monotonic())
                 continue
             ended = self._clock.monotonic()

@@ -84,7 +84,7 @@ class Records:
             self._missed.pop(path, None)
         except OSError as error:
             self._missed[path] = data
-            _log.warning("cannot write %s, a successor of this agent would miss it: %s", path, error)
+            _log.warning("cannot write %s, so it would be lost if the agent restarts: %s", path, error)
 
     def catch_up(self) -> None:
         """Retry the writes that failed earlier."""

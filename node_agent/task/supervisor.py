@@ -267,7 +267,9 @@ class Supervisor:
                 await self._runtime.create(self._others_joined())
         except PyswarmError as error:
             self.container = "absent"
-            _log.info("task %s: its container is made when it is to start: %s", self.id, error)
+            _log.info(
+                "task %s: cannot create its container in advance, will retry at its start: %s", self.id, error
+            )
 
     # ------------------------------------------------------------------------------------ start and watch
 

@@ -101,7 +101,9 @@ class Direct:
             listener = socket.create_server((address, port), family=family)
         except OSError as error:
             log.warning(
-                "volumes come by way of the managers: nobody can listen on %s: %s", (address, port), error
+                "volume transfers will go through the managers: cannot listen on %s: %s",
+                (address, port),
+                error,
             )
             return
         with listener:
@@ -172,7 +174,7 @@ class Direct:
         try:
             return await asyncio.to_thread(self._connect, to, name, number)
         except (OSError, ValueError) as error:
-            log.info("volume %s goes by way of the managers: %s: %s", name, to.at, error)
+            log.info("volume %s is transferred through the managers: %s: %s", name, to.at, error)
             self._unreached[to.at] = self._clock.monotonic()
             return None
 
