@@ -49,11 +49,13 @@ from pyswarm.status.tasks import (
     SELF_ENDED,
     fits_nowhere,
     held_up,
+    is_global,
     running,
     running_since,
     slot_key,
     updating,
 )
+from pyswarm.validation.constraints import takes_new_tasks
 
 PROGRESS_DEADLINE = 600.0
 MOST_PUT_OFF = 100
@@ -398,7 +400,15 @@ def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
     """Return whether only the slot's old task keeps this one from starting."""
     prepared = task.desired_state == task.status.state == TaskState.READY
     due = task.not_before <= context.now and not context.waiting_for
-    return prepared and due and bool(blocked_by(context, slot, task))
+    if not (prepared and due and blocked_by(context, slot, task)):
+        return False
+    # The task's node may have been paused since. If the task then failed, no node might accept its successor.
+    node = context.view.node(task.node_id)
+    accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
+    if accepted or not CapacityCheck(context).without(slot):
+        return True
+    context.wake_at(context.service_key, context.now + LOOK)
+    return False
 
 
 def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:

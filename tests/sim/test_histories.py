@@ -28,6 +28,7 @@ def test_histories_keep_the_promises(first: int) -> None:
 
 
 RARE = {
+    729: "the only node for a stop-first successor is paused while the successor is being prepared",
     506199: "a slot has waited long enough to leave its volume, which is on its way",
     509421: "a paused update stops a task to make room for its successor",
     605949: "a lost node has completed a job's slot whose history is full",
