@@ -197,8 +197,10 @@ def test_a_log_search_ignores_the_answer_to_the_previous_search(page):
             answer(route, "second search", before=None)
 
     page.route("**/api/logs?*", respond)
+    # The played agents end the live stream at once, and a disconnected view loads no older lines.
+    page.route_web_socket(re.compile(r"/api/logs/follow\?.*of=db"), lambda socket: None)
     try:
-        page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1/logs?find=first", page.url))
+        page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1/logs?of=db&find=first", page.url))
         until(lambda: page.wait_for_timeout(20) or held, "older lines are requested")
         page.get_by_label("Search the logs").fill("second")
         expect(page).to_have_url(re.compile("find=second"))
