@@ -254,7 +254,7 @@ def test_a_machine_that_was_switched_off_opens_with_the_new_key(swarm: LabCluste
     swarm.wait_node("m3", NodeState.DOWN)
     machine.start()
     until(lambda: is_locked(machine), "m3 says that it is locked")
-    assert "from before" in unlock(machine, old).stderr
+    assert "use the previous key" in unlock(machine, old).stderr
     assert unlock(machine, new).returncode == 0
     healthy(swarm)
     swarm.cli("swarm", "update", "--autolock=false")
