@@ -24,6 +24,7 @@ from pyswarm.specs import (
     Platform,
     PortConfig,
     Resources,
+    Route,
     SecretSpec,
     ServiceSpec,
     StrMap,
@@ -394,6 +395,8 @@ class TaskStatus(Message):
     """Why the task failed or cannot be placed; `err` is its text."""
     image_volumes: tuple[str, ...] = ()
     """Paths that the image declares as `VOLUME`. Each one that no mount covers is an anonymous volume."""
+    image_ports: tuple[int, ...] = ()
+    """TCP ports that the image declares with `EXPOSE`, sorted."""
 
 
 @cache
@@ -884,6 +887,105 @@ def ingress_order(port: IngressPort) -> tuple[str, int, str]:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyTarget(Message):
+    """A healthy task that the proxy sends requests to."""
+
+    task_id: str
+    address: str
+    """Its address on the ingress network."""
+    port: int
+    """Its port for routes that name none."""
+    weight: int = 100
+    """Its share of the service's requests relative to the other targets, from 0 to 256."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyService(Message):
+    """A service with domains, as the proxy needs it."""
+
+    service_id: str
+    name: str
+    routes: tuple[Route, ...] = ()
+    targets: tuple[ProxyTarget, ...] = ()
+    """Sorted by task id."""
+    secrets: tuple[Secret, ...] = ()
+    """The secrets that the routes name in `basic_auth`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyCertificate(Message):
+    """A certificate that the proxy presents to clients that ask for one of its names."""
+
+    id: str
+    """Identifies it across renewals."""
+    names: tuple[str, ...] = ()
+    """The hosts to present it for; `*.example.com` is a wildcard."""
+    chain: str = ""
+    """PEM, the leaf first."""
+    key: bytes = b""
+    """PEM. It is encrypted, as in the store, until the dispatcher sends it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyChallenge(Message):
+    """An ACME HTTP-01 challenge: the proxy responds to `/.well-known/acme-challenge/TOKEN` with `answer`."""
+
+    token: str
+    answer: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyTable(Message):
+    """What a node's proxy serves: everything in a complete set of assignments, and the changes in a delta."""
+
+    services: tuple[ProxyService, ...] = ()
+    certificates: tuple[ProxyCertificate, ...] = ()
+    challenges: tuple[ProxyChallenge, ...] = ()
+    removed_services: tuple[str, ...] = ()
+    removed_certificates: tuple[str, ...] = ()
+    removed_challenges: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RouteTraffic(Message):
+    """The requests that one node's proxy has answered for one route since its agent started."""
+
+    service_id: str
+    host: str
+    path: str = "/"
+    requests: int = 0
+    client_errors: int = 0
+    """Responses with a 4xx status."""
+    errors: int = 0
+    """Responses with a 5xx status, whether from a task or from the proxy."""
+    latency: float = 0.0
+    """Mean seconds until a task's response headers, over the last 1,024 requests at most."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TaskTraffic(Message):
+    """The requests that one node's proxy has sent to one task since its agent started."""
+
+    task_id: str
+    requests: int = 0
+    errors: int = 0
+    """Responses with a 5xx status, and attempts that got no response, even if another task then answered."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProxyReport(Message):
+    """The state of one node's proxy. Each report replaces the previous one."""
+
+    challenges: tuple[str, ...] = ()
+    """The tokens of the challenges that it answers."""
+    problems: tuple[Reason, ...] = ()
+    routes: tuple[RouteTraffic, ...] = ()
+    tasks: tuple[TaskTraffic, ...] = ()
+    node_id: str = ""
+    """Set by the manager that receives the report."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Assignments(Message):
     """Everything assigned to a node: the complete set, or a delta (`removed_*` is used only in deltas)."""
 
@@ -911,6 +1013,8 @@ class Assignments(Message):
     `UpdateStatusRequest.applied`."""
     released: tuple[str, ...] = ()
     """The node's tasks that were told to stop and to which no other node sends traffic any more."""
+    proxy: ProxyTable | None = None
+    """None if the proxy has nothing to serve or, in a delta, if nothing has changed."""
 
 
 Object = Cluster | Node | Service | Task | Network | Volume | Secret | Config

@@ -474,6 +474,59 @@ class Autoscale(Message):
     """A scale-down uses the highest recommendation of this many past seconds."""
 
 
+TlsMode = Literal["auto", "acme", "cluster", "secret", "off"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Route(Message):
+    """An entry of `x-pyswarm.domains`: the HTTP requests that every node's proxy sends to a service."""
+
+    host: str
+    """A lower-case DNS name in ASCII. `*.example.com` matches any one label in place of the `*`."""
+    path: str = "/"
+    """A prefix of whole path segments: `/api` matches `/api` and `/api/users`, but not `/apix`."""
+    port: int = 0
+    """The container's port; 0 is the service's first TCP target port, else the image's lowest `EXPOSE`, else 80."""
+    protocol: Literal["http", "h2c"] = "http"
+    """What the container speaks: HTTP/1.1, or HTTP/2 without TLS, which gRPC needs."""
+    strip_prefix: bool = False
+    """Whether `path` is removed from requests before the service sees them."""
+    redirect: str = ""
+    """A URL that requests are permanently redirected to, with their path and query appended."""
+    tls: TlsMode = "auto"
+    """Where the host's certificate comes from. `auto` is `acme` for public names and `cluster` (the cluster's own CA)
+    for others; `secret` uses `certificate` and `key`; `off` serves plain HTTP only."""
+    certificate: str = ""
+    """Name of the secret with the certificate chain in PEM."""
+    key: str = ""
+    """Name of the secret with its private key in PEM; "" if the key is in `certificate`."""
+    https_redirect: bool = True
+    """Whether plain HTTP requests are redirected to HTTPS instead of served."""
+    max_body_size: int = 0
+    """The largest request body in bytes; 0 is unlimited."""
+    timeout: float | None = None
+    """Seconds for which the service may be silent during a response; None means 60."""
+    request_headers: StrMap = field(default_factory=_map)
+    """Headers set on each request; an empty value removes the header."""
+    response_headers: StrMap = field(default_factory=_map)
+    sticky: bool = False
+    """Whether a cookie keeps each client on one task."""
+    basic_auth: str = ""
+    """Name of a secret with `user:hash` lines, as `htpasswd` writes them."""
+    allow: tuple[str, ...] = ()
+    """The client addresses and CIDR ranges that are served; () serves all."""
+
+    @property
+    def address(self) -> str:
+        """Return the host and path as users write them: `shop.example.com` or `shop.example.com/api`."""
+        return self.host + self.path.rstrip("/")
+
+    @property
+    def secrets(self) -> tuple[str, ...]:
+        """Return the names of the secrets that the route uses."""
+        return tuple(name for name in (self.certificate, self.key, self.basic_auth) if name)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceSpec(Message):
     """The desired state of a service."""
@@ -504,6 +557,7 @@ class ServiceSpec(Message):
     standalone: Literal["", "keep", "remove"] = ""
     """Marks the service as the record of a standalone container (`docker run`). It can be renamed, and Docker's clients
     do not see it as a service. With `remove`, it is deleted when its task exits."""
+    domains: tuple[Route, ...] = ()
 
 
 def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:

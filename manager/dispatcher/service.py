@@ -50,6 +50,7 @@ from pyswarm.objects import (
     ContainerStats,
     Node,
     NodeState,
+    ProxyReport,
     Task,
     TaskState,
 )
@@ -151,6 +152,8 @@ class Dispatcher:
         self.stats: dict[str, ContainerStats] = {}
         """The latest stats of each running task."""
         self.figures = Figures(clock)
+        self.proxies: dict[str, ProxyReport] = {}
+        """The latest report of each connected node's proxy, by node id."""
         self._draining = ConnectionDraining()
         controller.observe(self._observe)
         broker.registered = self._sessions.__contains__
@@ -191,6 +194,7 @@ class Dispatcher:
     def _drop(self, node_id: str) -> None:
         """End the node's session and stop expecting its heartbeats."""
         self._unheard.pop(node_id, None)
+        self.proxies.pop(node_id, None)
         if session := self._sessions.pop(node_id, None):
             session.end()
 
@@ -437,6 +441,8 @@ class Dispatcher:
     async def update_status(self, request: UpdateStatusRequest, peer: Peer) -> Empty:
         """Store a batch of status reports. Returns once they are committed."""
         self._session(request.session_id, peer).last_beat = self._clock.monotonic()
+        if request.proxy is not None:
+            self.proxies[peer.node_id] = replace(request.proxy, node_id=peer.node_id)
         if request.applied:
             for node_id, released in self._draining.applied(peer.node_id, request.applied).items():
                 self._send(node_id, Assignments(complete=False, released=released))

@@ -15,6 +15,7 @@ from pyswarm.objects import (
     ContainerStats,
     Node,
     NodeDescription,
+    ProxyReport,
     TaskStatusUpdate,
 )
 from pyswarm.transport.message import Message, dataclass
@@ -93,6 +94,7 @@ class UpdateStatusRequest(Message):
     description: NodeDescription | None = None
     """The node's description, if it has changed during the session."""
     machine: MachineStats | None = None
+    proxy: ProxyReport | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -106,6 +106,11 @@ class Code(StrEnum):
     MOVE_NODE_UNREACHABLE = auto()
     RESTORE_CANCELLED = auto()
 
+    # Why a node's proxy does not serve the cluster's domains.
+    PROXY_NOT_INSTALLED = auto()
+    PROXY_PORT_HELD = auto()
+    PROXY_FAILED = auto()
+
     # Why a node is not ready.
     JOINING = auto()
     HEARTBEAT_FAILURE = auto()

@@ -153,6 +153,9 @@ TEXT: dict[str, Template] = {
     Code.MOVE_NODE_UNREACHABLE: "node {node} is unreachable",
     Code.RESTORE_CANCELLED: "it was cancelled by `volume update`",
     # Nodes.
+    Code.PROXY_NOT_INSTALLED: "HAProxy is not installed",
+    Code.PROXY_PORT_HELD: _with("port {port} is held", "holder", " by {holder}"),
+    Code.PROXY_FAILED: "the proxy failed: {detail}",
     Code.JOINING: "joining",
     Code.HEARTBEAT_FAILURE: "heartbeat failure",  # Docker
     Code.SHUTTING_DOWN: "its machine is shutting down",
@@ -252,6 +255,8 @@ ADVICE: Mapping[str, Template] = {
     Code.NODE_NOT_READY: _START_NODES,
     Code.DEPENDENCY_NOT_DEPLOYED: "Deploy {service}, or remove it from `depends_on`.",
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
+    Code.PROXY_NOT_INSTALLED: "Install it on the node with `pyswarm doctor --fix`.",
+    Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
     Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "

@@ -652,20 +652,22 @@ class MachineStats(_message.Message):
     def __init__(self, cpu_share: _Optional[float] = ..., memory: _Optional[int] = ..., disk: _Optional[int] = ..., disk_size: _Optional[int] = ...) -> None: ...
 
 class UpdateStatusRequest(_message.Message):
-    __slots__ = ("session_id", "updates", "stats", "applied", "description", "machine")
+    __slots__ = ("session_id", "updates", "stats", "applied", "description", "machine", "proxy")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     UPDATES_FIELD_NUMBER: _ClassVar[int]
     STATS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     MACHINE_FIELD_NUMBER: _ClassVar[int]
+    PROXY_FIELD_NUMBER: _ClassVar[int]
     session_id: str
     updates: _containers.RepeatedCompositeFieldContainer[_objects_pb2.TaskStatusUpdate]
     stats: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ContainerStats]
     applied: int
     description: _objects_pb2.NodeDescription
     machine: MachineStats
-    def __init__(self, session_id: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[_objects_pb2.TaskStatusUpdate, _Mapping]]] = ..., stats: _Optional[_Iterable[_Union[_objects_pb2.ContainerStats, _Mapping]]] = ..., applied: _Optional[int] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., machine: _Optional[_Union[MachineStats, _Mapping]] = ...) -> None: ...
+    proxy: _objects_pb2.ProxyReport
+    def __init__(self, session_id: _Optional[str] = ..., updates: _Optional[_Iterable[_Union[_objects_pb2.TaskStatusUpdate, _Mapping]]] = ..., stats: _Optional[_Iterable[_Union[_objects_pb2.ContainerStats, _Mapping]]] = ..., applied: _Optional[int] = ..., description: _Optional[_Union[_objects_pb2.NodeDescription, _Mapping]] = ..., machine: _Optional[_Union[MachineStats, _Mapping]] = ..., proxy: _Optional[_Union[_objects_pb2.ProxyReport, _Mapping]] = ...) -> None: ...
 
 class ListenRequest(_message.Message):
     __slots__ = ("session_id",)

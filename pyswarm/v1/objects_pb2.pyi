@@ -605,8 +605,60 @@ class Autoscale(_message.Message):
     cooldown: float
     def __init__(self, min: _Optional[int] = ..., max: _Optional[int] = ..., cpu: _Optional[float] = ..., memory: _Optional[float] = ..., metric: _Optional[str] = ..., target: _Optional[float] = ..., cooldown: _Optional[float] = ...) -> None: ...
 
+class Route(_message.Message):
+    __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow")
+    class RequestHeadersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class ResponseHeadersEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    PROTOCOL_FIELD_NUMBER: _ClassVar[int]
+    STRIP_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    REDIRECT_FIELD_NUMBER: _ClassVar[int]
+    TLS_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    HTTPS_REDIRECT_FIELD_NUMBER: _ClassVar[int]
+    MAX_BODY_SIZE_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_HEADERS_FIELD_NUMBER: _ClassVar[int]
+    RESPONSE_HEADERS_FIELD_NUMBER: _ClassVar[int]
+    STICKY_FIELD_NUMBER: _ClassVar[int]
+    BASIC_AUTH_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    path: str
+    port: int
+    protocol: str
+    strip_prefix: bool
+    redirect: str
+    tls: str
+    certificate: str
+    key: str
+    https_redirect: bool
+    max_body_size: int
+    timeout: float
+    request_headers: _containers.ScalarMap[str, str]
+    response_headers: _containers.ScalarMap[str, str]
+    sticky: bool
+    basic_auth: str
+    allow: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ...) -> None: ...
+
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "asked", "standalone")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "asked", "standalone", "domains")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -630,6 +682,7 @@ class ServiceSpec(_message.Message):
     STOPPED_FIELD_NUMBER: _ClassVar[int]
     ASKED_FIELD_NUMBER: _ClassVar[int]
     STANDALONE_FIELD_NUMBER: _ClassVar[int]
+    DOMAINS_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -646,7 +699,8 @@ class ServiceSpec(_message.Message):
     stopped: bool
     asked: str
     standalone: str
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., cron: _Optional[_Union[CronSchedule, _Mapping]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., volumes_per_slot: _Optional[bool] = ..., volumes_move_after: _Optional[float] = ..., rebalance: _Optional[str] = ..., stopped: _Optional[bool] = ..., asked: _Optional[str] = ..., standalone: _Optional[str] = ...) -> None: ...
+    domains: _containers.RepeatedCompositeFieldContainer[Route]
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., cron: _Optional[_Union[CronSchedule, _Mapping]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., volumes_per_slot: _Optional[bool] = ..., volumes_move_after: _Optional[float] = ..., rebalance: _Optional[str] = ..., stopped: _Optional[bool] = ..., asked: _Optional[str] = ..., standalone: _Optional[str] = ..., domains: _Optional[_Iterable[_Union[Route, _Mapping]]] = ...) -> None: ...
 
 class IpamPool(_message.Message):
     __slots__ = ("subnet", "ip_range", "gateway", "aux_addresses")
@@ -1155,7 +1209,7 @@ class NetworkAttachment(_message.Message):
     def __init__(self, network_id: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., aliases: _Optional[_Iterable[str]] = ..., mac_address: _Optional[str] = ...) -> None: ...
 
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes")
+    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports")
     STATE_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -1174,6 +1228,7 @@ class TaskStatus(_message.Message):
     IMAGE_ID_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     IMAGE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    IMAGE_PORTS_FIELD_NUMBER: _ClassVar[int]
     state: TaskState
     timestamp: float
     message: str
@@ -1192,7 +1247,8 @@ class TaskStatus(_message.Message):
     image_id: str
     reason: Reason
     image_volumes: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ...) -> None: ...
+    image_ports: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Task(_message.Message):
     __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since")
@@ -1653,8 +1709,112 @@ class IngressChange(_message.Message):
     ports: _containers.RepeatedCompositeFieldContainer[IngressPort]
     def __init__(self, service_id: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[IngressPort, _Mapping]]] = ...) -> None: ...
 
+class ProxyTarget(_message.Message):
+    __slots__ = ("task_id", "address", "port", "weight")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    WEIGHT_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    address: str
+    port: int
+    weight: int
+    def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ...) -> None: ...
+
+class ProxyService(_message.Message):
+    __slots__ = ("service_id", "name", "routes", "targets", "secrets")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ROUTES_FIELD_NUMBER: _ClassVar[int]
+    TARGETS_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    name: str
+    routes: _containers.RepeatedCompositeFieldContainer[Route]
+    targets: _containers.RepeatedCompositeFieldContainer[ProxyTarget]
+    secrets: _containers.RepeatedCompositeFieldContainer[Secret]
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ...) -> None: ...
+
+class ProxyCertificate(_message.Message):
+    __slots__ = ("id", "names", "chain", "key")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    NAMES_FIELD_NUMBER: _ClassVar[int]
+    CHAIN_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    names: _containers.RepeatedScalarFieldContainer[str]
+    chain: str
+    key: bytes
+    def __init__(self, id: _Optional[str] = ..., names: _Optional[_Iterable[str]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ...) -> None: ...
+
+class ProxyChallenge(_message.Message):
+    __slots__ = ("token", "answer")
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ANSWER_FIELD_NUMBER: _ClassVar[int]
+    token: str
+    answer: str
+    def __init__(self, token: _Optional[str] = ..., answer: _Optional[str] = ...) -> None: ...
+
+class ProxyTable(_message.Message):
+    __slots__ = ("services", "certificates", "challenges", "removed_services", "removed_certificates", "removed_challenges")
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
+    CHALLENGES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_CHALLENGES_FIELD_NUMBER: _ClassVar[int]
+    services: _containers.RepeatedCompositeFieldContainer[ProxyService]
+    certificates: _containers.RepeatedCompositeFieldContainer[ProxyCertificate]
+    challenges: _containers.RepeatedCompositeFieldContainer[ProxyChallenge]
+    removed_services: _containers.RepeatedScalarFieldContainer[str]
+    removed_certificates: _containers.RepeatedScalarFieldContainer[str]
+    removed_challenges: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, services: _Optional[_Iterable[_Union[ProxyService, _Mapping]]] = ..., certificates: _Optional[_Iterable[_Union[ProxyCertificate, _Mapping]]] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., removed_certificates: _Optional[_Iterable[str]] = ..., removed_challenges: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RouteTraffic(_message.Message):
+    __slots__ = ("service_id", "host", "path", "requests", "client_errors", "errors", "latency")
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_ERRORS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    LATENCY_FIELD_NUMBER: _ClassVar[int]
+    service_id: str
+    host: str
+    path: str
+    requests: int
+    client_errors: int
+    errors: int
+    latency: float
+    def __init__(self, service_id: _Optional[str] = ..., host: _Optional[str] = ..., path: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ...) -> None: ...
+
+class TaskTraffic(_message.Message):
+    __slots__ = ("task_id", "requests", "errors")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    requests: int
+    errors: int
+    def __init__(self, task_id: _Optional[str] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ...) -> None: ...
+
+class ProxyReport(_message.Message):
+    __slots__ = ("challenges", "problems", "routes", "tasks", "node_id")
+    CHALLENGES_FIELD_NUMBER: _ClassVar[int]
+    PROBLEMS_FIELD_NUMBER: _ClassVar[int]
+    ROUTES_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    challenges: _containers.RepeatedScalarFieldContainer[str]
+    problems: _containers.RepeatedCompositeFieldContainer[Reason]
+    routes: _containers.RepeatedCompositeFieldContainer[RouteTraffic]
+    tasks: _containers.RepeatedCompositeFieldContainer[TaskTraffic]
+    node_id: str
+    def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ...) -> None: ...
+
 class Assignments(_message.Message):
-    __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released")
+    __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy")
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
@@ -1672,6 +1832,7 @@ class Assignments(_message.Message):
     REMOVED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGE_FIELD_NUMBER: _ClassVar[int]
     RELEASED_FIELD_NUMBER: _ClassVar[int]
+    PROXY_FIELD_NUMBER: _ClassVar[int]
     complete: bool
     sequence: int
     tasks: _containers.RepeatedCompositeFieldContainer[Task]
@@ -1689,7 +1850,8 @@ class Assignments(_message.Message):
     removed_volumes: _containers.RepeatedScalarFieldContainer[str]
     acknowledge: int
     released: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ...) -> None: ...
+    proxy: ProxyTable
+    def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ..., proxy: _Optional[_Union[ProxyTable, _Mapping]] = ...) -> None: ...
 
 class StringList(_message.Message):
     __slots__ = ("values",)
