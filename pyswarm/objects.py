@@ -736,6 +736,79 @@ class Cluster(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CertificateSource(Message):
+    """Where a domain's certificate comes from."""
+
+    kind: Literal["acme", "cluster", "secret"] = "cluster"
+    directory: str = ""
+    """For `acme`, the URL of the CA's directory."""
+    secrets: tuple[str, ...] = ()
+    """For `secret`, the names of the secrets that hold the chain and the key."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CertificateOrder(Message):
+    """An attempt to get a certificate. It holds everything that a new leader needs to finish it."""
+
+    started_at: float = 0.0
+    url: str = ""
+    """The order at the ACME CA; "" until it is placed."""
+    key: bytes = b""
+    """PEM of the new certificate's key, encrypted at rest."""
+    challenges: tuple[ProxyChallenge, ...] = ()
+    """The HTTP-01 challenges that the proxies must answer."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Certificate(Message):
+    """The certificate of one host, which is its id. It outlives the host's routes until it expires."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    source: CertificateSource = field(default_factory=CertificateSource)
+    """Where the next certificate is to come from."""
+    inputs: str = ""
+    """A digest of the settings and secrets that an attempt depends on. When it changes, back-off starts again."""
+    issued_by: CertificateSource | None = None
+    """Where `chain` came from; None until there is one."""
+    chain: str = ""
+    """PEM, the leaf first."""
+    key: bytes = b""
+    """PEM, encrypted at rest."""
+    issuer: str = ""
+    """The issuer's name in the leaf."""
+    not_before: float = 0.0
+    not_after: float = 0.0
+    renew_at: float = 0.0
+    """When to replace it; 0 is at once."""
+    ask_at: float = 0.0
+    """When to ask the CA again for a renewal time (ARI); 0 is never."""
+    order: CertificateOrder | None = None
+    ordered_at: float = 0.0
+    """When the last order was placed at an ACME CA."""
+    failures: int = 0
+    """Number of consecutive attempts that failed."""
+    retry_at: float = 0.0
+    """The earliest time of the next attempt."""
+    reason: Reason | None = None
+    """Why the last attempt failed."""
+    unused: bool = False
+    """Whether no route needs it now. It is then neither served nor renewed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Issuer(Message):
+    """The key with which certificates are obtained from one source: the cluster CA's, or an ACME account's."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    key: bytes = b""
+    """PEM, encrypted at rest."""
+    root: str = ""
+    """For the cluster CA, its certificate in PEM."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TaskStatusUpdate(Message):
     """An agent's report on one task."""
 
@@ -1017,8 +1090,10 @@ class Assignments(Message):
     """None if the proxy has nothing to serve or, in a delta, if nothing has changed."""
 
 
-Object = Cluster | Node | Service | Task | Network | Volume | Secret | Config
-Kind = Literal["cluster", "node", "service", "task", "network", "volume", "secret", "config"]
+Object = Cluster | Node | Service | Task | Network | Volume | Secret | Config | Certificate | Issuer
+Kind = Literal[
+    "cluster", "node", "service", "task", "network", "volume", "secret", "config", "certificate", "issuer"
+]
 
 KINDS: Mapping[Kind, type[Object]] = {
     "cluster": Cluster,
@@ -1029,7 +1104,11 @@ KINDS: Mapping[Kind, type[Object]] = {
     "volume": Volume,
     "secret": Secret,
     "config": Config,
+    "certificate": Certificate,
+    "issuer": Issuer,
 }
+INTERNAL_KINDS: frozenset[Kind] = frozenset({"certificate", "issuer"})
+"""The kinds that List, Get and Events do not serve. Clients see them only through methods of their own."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
 
@@ -1040,6 +1119,6 @@ def kind_of(obj: Object) -> Kind:
 
 def unique_name(obj: Object) -> str:
     """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
-    if isinstance(obj, (Task, Node, Cluster)):
+    if isinstance(obj, (Task, Node, Cluster, Certificate, Issuer)):
         return ""
     return obj.spec.name

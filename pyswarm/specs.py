@@ -702,6 +702,28 @@ class RaftSettings(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AcmeSettings(Message):
+    """Where and how the cluster orders certificates for its domains."""
+
+    directory: str = ""
+    """The URL of the CA's ACME directory; "" is Let's Encrypt."""
+    roots: str = ""
+    """PEM of the CAs that vouch for the directory's own HTTPS certificate; "" uses the system's."""
+    email: str = ""
+    """The account's contact address."""
+    eab_key_id: str = ""
+    """The key id for external account binding, for a CA that requires it."""
+    eab_secret: str = ""
+    """Name of the secret with the binding's HMAC key in base64url."""
+    profile: str = ""
+    """The CA's certificate profile; "" is its default."""
+    dns_command: str = ""
+    """Path of a program on the managers that publishes DNS-01 records; "" uses HTTP-01."""
+    dns_wait: float = 0.0
+    """Seconds to wait for a record to reach all name servers, after `dns_command` has returned."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterSpec(Message):
     """Cluster-wide settings. The defaults are Swarm's, except where measurements showed a better value."""
 
@@ -737,6 +759,7 @@ class ClusterSpec(Message):
     raft: RaftSettings = field(default_factory=RaftSettings)
     ca_force_rotate: int = 0
     """The last ForceRotate number that a Docker client sent. A different number requests another root CA rotation."""
+    acme: AcmeSettings = field(default_factory=AcmeSettings)
 
 
 def update_config(config: UpdateConfig | None) -> UpdateConfig:

@@ -13,8 +13,11 @@ from pyswarm.docker.labels import carries
 from pyswarm.docker.names import did_you_mean, part_of
 from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.objects import (
+    INTERNAL_KINDS,
     KINDS,
     SLOT_OF_LABEL,
+    Certificate,
+    Issuer,
     Kind,
     Network,
     Node,
@@ -35,31 +38,16 @@ Matcher = Callable[[Object, str, View], bool]
 
 def kind_named(name: str) -> Kind:
     """Return the kind with this name. Raises Invalid if there is none."""
-    for kind in KINDS:
+    served: list[Kind] = [kind for kind in KINDS if kind not in INTERNAL_KINDS]
+    for kind in served:
         if kind == name:
             return kind
-    raise Invalid(f"unknown kind of object {name!r}: one of {', '.join(KINDS)}")
+    raise Invalid(f"unknown kind of object {name!r}: one of {', '.join(served)}")
 
 
 def objects(view: View, kind: Kind) -> list[Object]:
     """Return all objects of a kind."""
-    match kind:
-        case "service":
-            return list(view.services())
-        case "task":
-            return list(view.tasks())
-        case "node":
-            return list(view.nodes())
-        case "network":
-            return list(view.networks())
-        case "volume":
-            return list(view.volumes())
-        case "secret":
-            return list(view.secrets())
-        case "config":
-            return list(view.configs())
-        case "cluster":
-            return [view.cluster] if view.cluster is not None else []
+    return list(view.all(KINDS[kind]))
 
 
 def removed(obj: Object) -> bool:
@@ -119,6 +107,8 @@ def _live(matches: list[Object]) -> list[Object]:
 
 
 def labels_of(obj: Object) -> Mapping[str, str]:
+    if isinstance(obj, (Certificate, Issuer)):
+        return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 
 

@@ -256,7 +256,7 @@ class Tracker:
             self._all_nodes = self._all_nodes or obj.spec.ingress
         elif isinstance(obj, (Secret, Config)):
             self._needed[obj.id] = None
-        else:
+        elif isinstance(obj, (Volume, Cluster)):
             self._all_nodes = self._all_nodes or isinstance(obj, Volume) or not _same_selector(change)
 
     def _task_changed(self, change: Changed) -> None:

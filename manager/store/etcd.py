@@ -37,7 +37,6 @@ from manager.store.layout import (
     name_taken,
     rivals,
     stale,
-    successor,
 )
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.objects import Kind, Object, unique_name
@@ -95,17 +94,15 @@ class EtcdStore:
 
     async def list(self, kind: Kind | None = None) -> Listing:
         await self._settle()
-        prefix = self._keys.kind(kind) if kind else self._keys.objects
         while True:
             try:
-                return await self._list(prefix)
+                return await self._list(*self._keys.range(kind))
             except Compacted:
                 continue  # the first page's revision was compacted while the others were read
 
-    async def _list(self, prefix: bytes) -> Listing:
+    async def _list(self, start: bytes, end: bytes) -> Listing:
         objects: list[Object] = []
-        end = successor(prefix)
-        request = pb.RangeRequest(key=prefix, range_end=end, limit=_FIRST_PAGE)
+        request = pb.RangeRequest(key=start, range_end=end, limit=_FIRST_PAGE)
         while True:
             page = await self._client.call(RANGE, request, repeatable=True, attempt=self._client.timeout)
             objects.extend(self._decode(kv) for kv in page.kvs)
@@ -265,8 +262,7 @@ class EtcdStore:
             yield batches
 
     async def _batches(self, after: int, kind: Kind | None) -> AsyncGenerator[Batch, None]:
-        prefix = self._keys.kind(kind) if kind else self._keys.objects
-        async with aclosing(self._client.watch(prefix, successor(prefix), after + 1)) as revisions:
+        async with aclosing(self._client.watch(*self._keys.range(kind), after + 1)) as revisions:
             async for revision, events in revisions:
                 yield Batch(revision, tuple(map(self._event, events)))
 

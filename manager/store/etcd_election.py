@@ -74,9 +74,8 @@ class Election:
     async def _lease_for_size(self) -> float:
         """Return the minimum lease in seconds for a cluster of this size. A larger cluster loads its leader and etcd
         more, and a leader change costs more."""
-        request = pb.RangeRequest(
-            key=self._keys.objects, range_end=successor(self._keys.objects), count_only=True
-        )
+        start, end = self._keys.range(None)
+        request = pb.RangeRequest(key=start, range_end=end, count_only=True)
         found = await self._client.call(RANGE, request, repeatable=True)
         return min(_MOST_PATIENCE, 1.0 + found.count / _OBJECTS_A_SECOND)
 

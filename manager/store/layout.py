@@ -1,6 +1,7 @@
 """The layout of etcd's keys, and what a commit checks and writes. Pure.
 
 <prefix>/obj/<kind>/<id>       the object (pyswarm.transport.wire); its version is etcd's mod_revision
+<prefix>/obj2/<kind>/<id>      the same for kinds added after 0.2.0, whose leader stops at an unknown kind in obj/
 <prefix>/idx/<kind>/<name>     the id of the object that has this name
 <prefix>/election/<lease>      a candidate, under its lease; the oldest key is the leader"""
 
@@ -21,6 +22,8 @@ MAX_BYTES = 10 * 1024 * 1024 - 65_536
 """The largest commit request in bytes: etcd's --max-request-bytes=10485760, minus room for the envelope."""
 
 ObjectKey = tuple[Kind, str]
+_FIRST_KINDS = frozenset({"cluster", "node", "service", "task", "network", "volume", "secret", "config"})
+"""The kinds that 0.2.0 knows."""
 
 
 class CommitTooLarge(Invalid):
@@ -146,15 +149,22 @@ class Keys:
     """Builds and parses the keys under one prefix."""
 
     def __init__(self, prefix: str) -> None:
-        self.objects = f"{prefix}/obj/".encode()
+        self._objects = f"{prefix}/obj/".encode()
+        self._later_objects = f"{prefix}/obj2/".encode()
         self.names = f"{prefix}/idx/".encode()
         self.election = f"{prefix}/election/".encode()
 
     def kind(self, kind: Kind) -> bytes:
-        return self.objects + f"{kind}/".encode()
+        return (self._objects if kind in _FIRST_KINDS else self._later_objects) + f"{kind}/".encode()
+
+    def range(self, kind: Kind | None) -> tuple[bytes, bytes]:
+        """Return the start and the end of the keys of one kind's objects, or of all objects."""
+        if kind is None:
+            return self._objects, successor(self._later_objects)
+        return self.kind(kind), successor(self.kind(kind))
 
     def object(self, kind: Kind, id: str) -> bytes:
-        return self.objects + f"{kind}/{id}".encode()
+        return self.kind(kind) + id.encode()
 
     def name(self, kind: Kind, name: str) -> bytes:
         return self.names + f"{kind}/{name}".encode()
@@ -164,7 +174,8 @@ class Keys:
 
     def parse(self, key: bytes) -> ObjectKey:
         """Return the kind and id in an object's key. Raises Fatal for a key that pyswarm does not write."""
-        kind, _, id = key[len(self.objects) :].decode(errors="replace").partition("/")
+        start = self._objects if key.startswith(self._objects) else self._later_objects
+        kind, _, id = key[len(start) :].decode(errors="replace").partition("/")
         for known in KINDS:
             if kind == known and id:
                 return known, id

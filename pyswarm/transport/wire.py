@@ -25,7 +25,7 @@ from functools import cache
 from typing import Any, Literal, TypeVar, cast, get_args, get_origin
 
 from pyswarm.api import ListResponse
-from pyswarm.objects import KINDS, Assignments, Kind, Object
+from pyswarm.objects import INTERNAL_KINDS, KINDS, Assignments, Kind, Object
 from pyswarm.transport.message import own_fields
 
 T = TypeVar("T")
@@ -346,7 +346,9 @@ def _varint(number: int) -> bytes:
 
 _SHARED_FIELDS = ("networks", "network_changes", "ingress_changes")
 """Fields of `Assignments` whose elements are the same objects for many nodes."""
-_LISTS: Mapping[str, type] = {f"{kind}s": cls for kind, cls in KINDS.items() if kind != "cluster"}
+_LISTS: Mapping[str, type] = {
+    f"{kind}s": cls for kind, cls in KINDS.items() if kind not in {"cluster", *INTERNAL_KINDS}
+}
 """The fields of `ListResponse`, with their element types."""
 
 

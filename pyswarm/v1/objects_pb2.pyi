@@ -883,8 +883,28 @@ class RaftSettings(_message.Message):
     slow_follower_entries: int
     def __init__(self, snapshot_interval: _Optional[int] = ..., keep_old_snapshots: _Optional[int] = ..., slow_follower_entries: _Optional[int] = ...) -> None: ...
 
+class AcmeSettings(_message.Message):
+    __slots__ = ("directory", "roots", "email", "eab_key_id", "eab_secret", "profile", "dns_command", "dns_wait")
+    DIRECTORY_FIELD_NUMBER: _ClassVar[int]
+    ROOTS_FIELD_NUMBER: _ClassVar[int]
+    EMAIL_FIELD_NUMBER: _ClassVar[int]
+    EAB_KEY_ID_FIELD_NUMBER: _ClassVar[int]
+    EAB_SECRET_FIELD_NUMBER: _ClassVar[int]
+    PROFILE_FIELD_NUMBER: _ClassVar[int]
+    DNS_COMMAND_FIELD_NUMBER: _ClassVar[int]
+    DNS_WAIT_FIELD_NUMBER: _ClassVar[int]
+    directory: str
+    roots: str
+    email: str
+    eab_key_id: str
+    eab_secret: str
+    profile: str
+    dns_command: str
+    dns_wait: float
+    def __init__(self, directory: _Optional[str] = ..., roots: _Optional[str] = ..., email: _Optional[str] = ..., eab_key_id: _Optional[str] = ..., eab_secret: _Optional[str] = ..., profile: _Optional[str] = ..., dns_command: _Optional[str] = ..., dns_wait: _Optional[float] = ...) -> None: ...
+
 class ClusterSpec(_message.Message):
-    __slots__ = ("name", "labels", "task_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate")
+    __slots__ = ("name", "labels", "task_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -912,6 +932,7 @@ class ClusterSpec(_message.Message):
     LEFT_FIELD_NUMBER: _ClassVar[int]
     RAFT_FIELD_NUMBER: _ClassVar[int]
     CA_FORCE_ROTATE_FIELD_NUMBER: _ClassVar[int]
+    ACME_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task_history_limit: int
@@ -932,7 +953,8 @@ class ClusterSpec(_message.Message):
     left: bool
     raft: RaftSettings
     ca_force_rotate: int
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ...) -> None: ...
+    acme: AcmeSettings
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task_history_limit: _Optional[int] = ..., heartbeat_period: _Optional[float] = ..., heartbeat_grace: _Optional[float] = ..., node_cert_expiry: _Optional[float] = ..., default_log_driver: _Optional[_Union[Driver, _Mapping]] = ..., autolock: _Optional[bool] = ..., rebalance: _Optional[str] = ..., default_address_pool: _Optional[_Iterable[str]] = ..., subnet_size: _Optional[int] = ..., data_path_port: _Optional[int] = ..., ingress_node_selector: _Optional[_Iterable[str]] = ..., external_cas: _Optional[_Iterable[_Union[ExternalCA, _Mapping]]] = ..., ui_addr: _Optional[str] = ..., ui_cert: _Optional[str] = ..., ui_key: _Optional[bytes] = ..., left: _Optional[bool] = ..., raft: _Optional[_Union[RaftSettings, _Mapping]] = ..., ca_force_rotate: _Optional[int] = ..., acme: _Optional[_Union[AcmeSettings, _Mapping]] = ...) -> None: ...
 
 class Meta(_message.Message):
     __slots__ = ("version", "created_at", "updated_at")
@@ -1552,6 +1574,80 @@ class Cluster(_message.Message):
     unlock_key: bytes
     users: _containers.RepeatedCompositeFieldContainer[User]
     def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ClusterSpec, _Mapping]] = ..., root_ca: _Optional[_Union[RootCA, _Mapping]] = ..., schema_version: _Optional[int] = ..., unlock_key: _Optional[bytes] = ..., users: _Optional[_Iterable[_Union[User, _Mapping]]] = ...) -> None: ...
+
+class CertificateSource(_message.Message):
+    __slots__ = ("kind", "directory", "secrets")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORY_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    directory: str
+    secrets: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, kind: _Optional[str] = ..., directory: _Optional[str] = ..., secrets: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class CertificateOrder(_message.Message):
+    __slots__ = ("started_at", "url", "key", "challenges")
+    STARTED_AT_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    CHALLENGES_FIELD_NUMBER: _ClassVar[int]
+    started_at: float
+    url: str
+    key: bytes
+    challenges: _containers.RepeatedCompositeFieldContainer[ProxyChallenge]
+    def __init__(self, started_at: _Optional[float] = ..., url: _Optional[str] = ..., key: _Optional[bytes] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ...) -> None: ...
+
+class Certificate(_message.Message):
+    __slots__ = ("id", "meta", "source", "inputs", "issued_by", "chain", "key", "issuer", "not_before", "not_after", "renew_at", "ask_at", "order", "ordered_at", "failures", "retry_at", "reason", "unused")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
+    ISSUED_BY_FIELD_NUMBER: _ClassVar[int]
+    CHAIN_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    ISSUER_FIELD_NUMBER: _ClassVar[int]
+    NOT_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    NOT_AFTER_FIELD_NUMBER: _ClassVar[int]
+    RENEW_AT_FIELD_NUMBER: _ClassVar[int]
+    ASK_AT_FIELD_NUMBER: _ClassVar[int]
+    ORDER_FIELD_NUMBER: _ClassVar[int]
+    ORDERED_AT_FIELD_NUMBER: _ClassVar[int]
+    FAILURES_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AT_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    UNUSED_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    source: CertificateSource
+    inputs: str
+    issued_by: CertificateSource
+    chain: str
+    key: bytes
+    issuer: str
+    not_before: float
+    not_after: float
+    renew_at: float
+    ask_at: float
+    order: CertificateOrder
+    ordered_at: float
+    failures: int
+    retry_at: float
+    reason: Reason
+    unused: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., source: _Optional[_Union[CertificateSource, _Mapping]] = ..., inputs: _Optional[str] = ..., issued_by: _Optional[_Union[CertificateSource, _Mapping]] = ..., chain: _Optional[str] = ..., key: _Optional[bytes] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., ask_at: _Optional[float] = ..., order: _Optional[_Union[CertificateOrder, _Mapping]] = ..., ordered_at: _Optional[float] = ..., failures: _Optional[int] = ..., retry_at: _Optional[float] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., unused: _Optional[bool] = ...) -> None: ...
+
+class Issuer(_message.Message):
+    __slots__ = ("id", "meta", "key", "root")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    ROOT_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    meta: Meta
+    key: bytes
+    root: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., key: _Optional[bytes] = ..., root: _Optional[str] = ...) -> None: ...
 
 class TaskStatusUpdate(_message.Message):
     __slots__ = ("task_id", "status")

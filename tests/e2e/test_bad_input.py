@@ -15,7 +15,7 @@ import pytest
 
 from cli.machine import initializing
 from pyswarm.host import daemons
-from pyswarm.objects import KINDS, TaskState
+from pyswarm.objects import INTERNAL_KINDS, KINDS, TaskState
 from pyswarm.specs import ContainerSpec, ServiceMode, ServiceSpec, TaskSpec
 from tests.e2e.cluster import SLEEPER, Cluster, until
 
@@ -27,7 +27,7 @@ SLEEP = "command: [sleep, '1000']"
 def everything(cluster: Cluster) -> dict[str, list[str]]:
     """All objects of all kinds, by id and version."""
     found: dict[str, list[str]] = {}
-    for kind in sorted(set(KINDS) - {"cluster"}):
+    for kind in sorted(set(KINDS) - {"cluster", *INTERNAL_KINDS}):
         answer = cluster.ask(lambda client, kind=kind: client.list(kind))
         objects = getattr(answer, f"{kind}s")
         found[kind] = sorted(o.id if kind == "node" else f"{o.id} {o.meta.version}" for o in objects)

@@ -202,6 +202,14 @@ def test_keys() -> None:
     assert successor(b"/p/obj/") == b"/p/obj0"
 
 
+def test_kinds_that_0_2_0_lacks_are_stored_where_its_leader_does_not_read() -> None:
+    keys = Keys("/p")
+    key, (start, end) = keys.object("certificate", "*.example.com"), keys.range(None)
+    assert not key.startswith(b"/p/obj/")
+    assert start <= keys.object("cluster", "c") < key < end
+    assert keys.parse(key) == ("certificate", "*.example.com")
+
+
 def steps(
     changes: list[Change], renamed: dict[tuple[str, str], str] | None = None
 ) -> list[tuple[str, str, str]]:
