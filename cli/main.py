@@ -194,7 +194,7 @@ def run(args: Sequence[str], obj: object = None) -> int:
         return _failed(error, debug="-D" in args or "--debug" in args)
 
 
-_DISK_TROUBLE = {
+_DISK_ERRORS = {
     errno.ENOSPC: ": free some space and try again",
     errno.EROFS: ": check the kernel log (`dmesg`), repair the disk and mount it again",
 }
@@ -221,7 +221,7 @@ def _failed(error: Exception, debug: bool) -> int:
                 (f"{each.filename}: " if each.filename else ""),
                 ": this needs root, try again with sudo"
                 if each.errno in _NOT_ALLOWED and os.geteuid() != 0
-                else _DISK_TROUBLE.get(each.errno or 0, ""),
+                else _DISK_ERRORS.get(each.errno or 0, ""),
             )
             click.echo(f"Error: {where}{each.strerror or each}{hint}", err=True)
         else:

@@ -63,7 +63,7 @@ async def until_gone(
                 f"present: {left.names}. The managers keep trying. Check the nodes of these tasks (`pyswarm "
                 "stack ps`), or remove an unresponsive node with `pyswarm node rm --force`"
             )
-        await client.news(("label", f"{STACK_LABEL}={stack}"))
+        await client.wait_for_change(("label", f"{STACK_LABEL}={stack}"))
     for node in left.down:
         warn(f"{node} is down: its tasks of {stack} will be stopped when it returns")
 

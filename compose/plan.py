@@ -417,10 +417,10 @@ def diff(old: object, new: object, path: str = "") -> tuple[FieldChange, ...]:
 
 
 def _field_change(path: str, old: object, new: object) -> FieldChange:
-    def told(value: object) -> object:
+    def redacted(value: object) -> object:
         return without_passwords(value) if ".options." in path and isinstance(value, str) else shown(value)
 
-    return FieldChange(path=path, old=told(old), new=told(new))
+    return FieldChange(path=path, old=redacted(old), new=redacted(new))
 
 
 def _join(path: str, name: str) -> str:

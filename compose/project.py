@@ -292,7 +292,7 @@ _KEPT_WHEN_EMPTY = frozenset(
 )
 
 
-def _says_nothing(value: object) -> bool:
+def _is_empty(value: object) -> bool:
     return value is None or value == "" or value is False or value == [] or value == {}
 
 
@@ -300,7 +300,7 @@ def _is_default(key: str, value: object) -> bool:
     """Return whether a service's attribute is empty: an empty list or mapping, null, false or ""."""
     if key in _KEPT_WHEN_EMPTY or key.startswith("x-"):
         return value is None and key in ("healthcheck", "develop")
-    return _says_nothing(value)
+    return _is_empty(value)
 
 
 def _without_empty(entry: object) -> object:
@@ -312,7 +312,7 @@ def _without_empty(entry: object) -> object:
     return {
         key: value
         for key, value in fields.items()
-        if key in kept or key.startswith("x-") or not _says_nothing(value)
+        if key in kept or key.startswith("x-") or not _is_empty(value)
     }
 
 

@@ -135,7 +135,7 @@ def _walk(node: Node, rules: Rules[Support], path: str) -> Iterator[tuple[str, N
             if below is None:
                 continue
             place = f"{path}.{key}" if path else key
-            if below.rule is not None and below.rule.kind != "differs" and _says_something(child):
+            if below.rule is not None and below.rule.kind != "differs" and _has_value(child):
                 yield place, node, child, below.rule
             if below.children:
                 yield from _walk(child, below, place)
@@ -144,5 +144,5 @@ def _walk(node: Node, rules: Rules[Support], path: str) -> Iterator[tuple[str, N
             yield from _walk(child, below, f"{path}[{index}]")
 
 
-def _says_something(node: Node) -> bool:
+def _has_value(node: Node) -> bool:
     return not (node.value is None or node.value in (False, 0, "", "default", [], {}))

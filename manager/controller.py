@@ -343,8 +343,8 @@ class Controller:
         revision = await self._write([change for _, change in changes], whole)
         final = self._written
         self.state.settle([*_untouched(staged, final), *final.values()], revision)
-        told = [changed for row in staged if (changed := _final(row, final, self._asked_by))]
-        self._notify_observers(revision, told)
+        committed = [changed for row in staged if (changed := _final(row, final, self._asked_by))]
+        self._notify_observers(revision, committed)
 
     async def _write(self, changes: Sequence[Change], whole: int) -> int:
         """Commit in as few transactions as possible. The first holds at least the first `whole` changes."""

@@ -43,14 +43,14 @@ from manager.store import Compacted, Put, StaleWrite
 from manager.store.etcd import EtcdStore
 from manager.store.layout import in_parts
 from manager.store.schema import refuse_newer
-from manager.ui_socket import PageSocket
+from manager.ui_socket import WebUISocket
 from pyswarm import __version__
 from pyswarm.api import RotateRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_isolated, within
 from pyswarm.errors import Fatal, Unavailable
 from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
-from pyswarm.host.limits import keep_threads_at_fork, outlive_lack_of_threads, raise_file_limit
+from pyswarm.host.limits import keep_threads_at_fork, raise_file_limit, restart_after_thread_exhaustion
 from pyswarm.host.nodeconfig import SOCKET_GROUP, NodeConfig
 from pyswarm.host.spans import write_on_signal
 from pyswarm.objects import Cluster, Object
@@ -104,7 +104,7 @@ class Manager:
         self._resigned = False
         """True from when this manager gives up leadership to be demoted until it is elected again."""
         self._raft_version = ""
-        self._page: PageSocket | None = None
+        self._page: WebUISocket | None = None
 
     @property
     def _address(self) -> str:
@@ -131,7 +131,7 @@ class Manager:
         try:
             async with asyncio.TaskGroup() as group:
                 keeping = group.create_task(self._keep_place())
-                watching = group.create_task(outlive_lack_of_threads())
+                watching = group.create_task(restart_after_thread_exhaustion())
                 if self._etcd.pid is None:
                     await self._etcd.start(force_new_cluster=self._alone.exists())
                 work = group.create_task(self._serve())
@@ -157,7 +157,7 @@ class Manager:
         servers = self._servers(inner)
         local = LocalSocket(self._config.socket, inner, SOCKET_GROUP)
         engine = EngineSockets(self._config, f"unix:{inner}", revision=self._revision)
-        page = PageSocket(self._config, f"unix:{inner}", self._sealer.open)
+        page = WebUISocket(self._config, f"unix:{inner}", self._sealer.open)
         self._page = page
         for server in servers:
             await server.start()
@@ -165,7 +165,7 @@ class Manager:
         await engine.start()
         try:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._lead_for_ever())
+                group.create_task(self._campaign_forever())
                 group.create_task(self._follow_leader())
                 group.create_task(self._follow_cluster())
                 group.create_task(page.run())
@@ -176,7 +176,7 @@ class Manager:
                 group.create_task(
                     self._membership.keep_address(self._etcd.config.name, self._etcd.config.peer_url)
                 )
-                group.create_task(self._membership.keep_room(self._etcd.config.local_endpoint))
+                group.create_task(self._membership.keep_store_under_quota(self._etcd.config.local_endpoint))
                 if self._config.service_manager == "supervisor":
                     group.create_task(supervisor.keep(self._config.state, self._config.run))
         finally:
@@ -250,7 +250,7 @@ class Manager:
 
     # ------------------------------------------------------------------------------ leading
 
-    async def _lead_for_ever(self) -> None:
+    async def _campaign_forever(self) -> None:
         while True:
             await self._check_schema()
             async with self._store.campaign(self._address, LEASE, until_gone) as leadership:

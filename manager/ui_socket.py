@@ -22,7 +22,7 @@ Settings = tuple[str, str, bytes]
 """The address, the certificate and the encrypted key."""
 
 
-class PageSocket:
+class WebUISocket:
     """Listens for the web UI, and runs its server as a separate process while it has clients."""
 
     def __init__(self, config: NodeConfig, control: str, unseal: Callable[[bytes], bytes]) -> None:

@@ -62,7 +62,7 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
     now = towards(config.managers)
     if not now or ipaddress.ip_address(now).is_loopback:
         return {}
-    if config.role == "manager" and not _good_for_a_manager(config, now):
+    if config.role == "manager" and not _usable_by_manager(config, now):
         return {}
     if config.advertise_addr != config.data_path_addr:
         return {"data_path_addr": now}
@@ -71,7 +71,7 @@ def other_addresses(config: NodeConfig) -> Mapping[str, Any]:
     return {"data_path_addr": now, "advertise_addr": now, "managers": managers}
 
 
-def _good_for_a_manager(config: NodeConfig, address: str) -> bool:
+def _usable_by_manager(config: NodeConfig, address: str) -> bool:
     """Return whether another manager is reachable from `address`. For a single manager, return whether it is the
     machine's only address."""
     others = [place for place in config.managers if place != config.api_address]
@@ -99,7 +99,7 @@ def own_addresses(config: NodeConfig) -> set[str]:
     return {str(ip) for ip in found if ip.version == 4 and not (ip.is_loopback or ip.is_link_local)}
 
 
-def begin_anew(config: NodeConfig) -> None:
+def restart_daemons(config: NodeConfig) -> None:
     """Terminate this process and the manager's, because all their components use the old address. Both are restarted
     immediately."""
     log.warning("this node's address has changed to %s: restarting its daemons", config.data_path_addr)

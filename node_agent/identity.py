@@ -54,21 +54,21 @@ class Identity:
         self._clock = clock
         self._node: Node | None = None
         self._roots = ""
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._chance = random.Random().random()
         self._named = ""
         """The advertised address at the time of the last certificate request."""
 
-    def told(self, node: Node | None, roots: str = "") -> None:
+    def receive(self, node: Node | None, roots: str = "") -> None:
         """Record the node object and the trusted roots (PEM) that a manager has just sent."""
         self._node = node if node is not None else self._node
         self._roots = roots or self._roots
-        self._news.set()
+        self._wakeup.set()
 
     async def run(self) -> None:
         while True:
             pause = LOOK
-            self._news.clear()
+            self._wakeup.clear()
             try:
                 await self._step()
             except Unavailable as error:
@@ -78,7 +78,7 @@ class Identity:
                 log.warning("cannot change this node's role or certificate: %s", error)
             try:
                 async with asyncio.timeout(pause):
-                    await self._news.wait()
+                    await self._wakeup.wait()
             except TimeoutError:
                 pass
 

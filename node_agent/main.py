@@ -59,9 +59,9 @@ from pyswarm.host import nodeconfig, supervisor, telemetry, tmpfs
 from pyswarm.host.limits import (
     keep_threads_at_fork,
     lacking,
-    outlive_lack_of_threads,
     raise_file_limit,
     raise_inotify_limit,
+    restart_after_thread_exhaustion,
 )
 from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
 from pyswarm.host.spans import timed, write_on_signal
@@ -187,7 +187,7 @@ class Agent:
         self._outbox.put(update)
         self._fence.task_changed()
 
-    def _stillness(self) -> VolumeFreezer:
+    def _new_freezer(self) -> VolumeFreezer:
         return VolumeFreezer(self._paths.run / "still", self._storage.uses.of, self._worker)
 
     def _session(self) -> Session:
@@ -214,7 +214,7 @@ class Agent:
                 containers,
                 self._runtime.kill,
                 self._worker.restart,
-                self._worker.say_how_to_stop,
+                self._worker.set_stop_options,
             ).handlers(),
         )
         session = Session(
@@ -231,10 +231,10 @@ class Agent:
             data_path_addr=self._config.data_path_addr,
             remember_managers=self._remember_managers,
             registered=self._note_session,
-            told=self._told,
-            told_port=self._told_port,
+            on_node=self._on_node,
+            on_data_port=self._on_data_port,
             manager_addresses=self._manager_addresses,
-            refused=self._note_trouble,
+            refused=self._record_registration_error,
             heard=self._heard,
         )
         self._identity = Identity(
@@ -258,12 +258,12 @@ class Agent:
     def _remember_managers(self, managers: Sequence[str]) -> None:
         self._keep(managers=tuple(managers))
 
-    def _told(self, node: Node | None, roots: str) -> None:
-        self._identity.told(node, roots)
+    def _on_node(self, node: Node | None, roots: str) -> None:
+        self._identity.receive(node, roots)
         if node is not None:
             self._docker_relay.offer(node.role == "worker" and docker_socket.shared_with(node))
 
-    def _told_port(self, port: int) -> None:
+    def _on_data_port(self, port: int) -> None:
         if port != self._config.data_path_port:
             self._keep(data_path_port=port)
             self._other_port.set()
@@ -289,7 +289,7 @@ class Agent:
             looks = looks + 1 if found and found == former else 0
             if looks >= address_change.LOOKS[self._config.role]:
                 self._keep(**found)
-                address_change.begin_anew(self._config)
+                address_change.restart_daemons(self._config)
 
     async def _follow_port(self) -> None:
         """Move the overlay networks to the cluster's data path port whenever it changes."""
@@ -337,7 +337,7 @@ class Agent:
         else:
             self._config.session_file.unlink(missing_ok=True)
 
-    def _note_trouble(self, reason: PyswarmError) -> None:
+    def _record_registration_error(self, reason: PyswarmError) -> None:
         """Record why no manager accepted this node. An expired certificate is detected here, because the managers just
         close the connection in that case."""
         late = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
@@ -373,8 +373,8 @@ class Agent:
         try:
             async with self._worker:
                 gc.freeze()
-                self._storage.moves.stillness = self._stillness()
-                await self._storage.moves.stillness.recover()
+                self._storage.moves.freezer = self._new_freezer()
+                await self._storage.moves.freezer.recover()
                 await self._storage.moves.recover()
                 self._storage.moves.direct = Direct(self._config.certs, self._data_path, self._clock)
                 session = self._current_session = self._session()
@@ -383,7 +383,7 @@ class Agent:
                     self._fence.run,
                     self._identity.run,
                     self._docker_relay.run,
-                    outlive_lack_of_threads,
+                    restart_after_thread_exhaustion,
                     self._rotate_logs,
                     self._follow_port,
                     self._follow_managers,

@@ -146,8 +146,8 @@ class Session:
         data_path_addr: str,
         remember_managers: Callable[[Sequence[str]], None],
         registered: Callable[[str], None] = lambda manager: None,
-        told: Callable[[Node | None, str], None] = lambda node, roots: None,
-        told_port: Callable[[int], None] = lambda port: None,
+        on_node: Callable[[Node | None, str], None] = lambda node, roots: None,
+        on_data_port: Callable[[int], None] = lambda port: None,
         manager_addresses: Callable[[], tuple[str, str]] = lambda: ("", ""),
         refused: Callable[[PyswarmError], None] = lambda reason: None,
         heard: Callable[[], None] = lambda: None,
@@ -158,8 +158,8 @@ class Session:
         `registered`: called with the manager's address when a session starts, and with "" when it ends.
         `refused`: called with the reason when no manager accepted the registration.
         `heard`: called whenever a manager responds.
-        `told`: called with this node's record and the roots to trust, as they arrive.
-        `told_port`: called with the UDP port for overlay traffic between nodes.
+        `on_node`: called with this node's record and the roots to trust, as they arrive.
+        `on_data_port`: called with the UDP port for overlay traffic between nodes.
         `manager_addresses`: returns the join and API addresses of the manager on this node."""
         self._worker = worker
         self._answerer = answerer
@@ -174,8 +174,8 @@ class Session:
         self._data_path_addr = data_path_addr
         self._remember_managers = remember_managers
         self._registered = registered
-        self._told = told
-        self._told_port = told_port
+        self._on_node = on_node
+        self._on_data_port = on_data_port
         self._manager_addresses = manager_addresses
         self._refused = refused
         self._heard = heard
@@ -183,7 +183,7 @@ class Session:
         """The connection and the session id, while a session is open."""
         self._begun: float | None = None
         """Monotonic time at which the last manager tried accepted this node; None if it did not."""
-        self._anew = ""
+        self._reconnect_reason = ""
         """The reason for a requested reconnect, or "". A requested session starts without backoff."""
         self._description_changed = asyncio.Event()
         self._ending: asyncio.Event | None = None
@@ -204,7 +204,7 @@ class Session:
         backoff = BACKOFF_MIN
         while not self._left:
             started = self._clock.monotonic()
-            self._anew = ""
+            self._reconnect_reason = ""
             reasons: list[PyswarmError] = []
             search = LeaderSearch(self._known())
             for manager in search:
@@ -217,12 +217,12 @@ class Session:
                         reasons.clear()
                     reasons.append(_reason(group))
                     search.refused(reasons[-1])
-                    level = logging.INFO if self._anew else logging.WARNING
+                    level = logging.INFO if self._reconnect_reason else logging.WARNING
                     log.log(level, "session with manager %s ended: %s", manager, reasons[-1])
-                if self._anew or self._left:
+                if self._reconnect_reason or self._left:
                     backoff, started = BACKOFF_MIN, self._clock.monotonic()
                     break
-            if reasons and not self._anew and not self._left:
+            if reasons and not self._reconnect_reason and not self._left:
                 self._refused(next((each for each in reasons if isinstance(each, Removed)), reasons[0]))
             if self._clock.monotonic() - started > BACKOFF_MAX:
                 backoff = BACKOFF_MIN
@@ -286,8 +286,8 @@ class Session:
         if message.managers and list(message.managers) != self._managers:
             self._managers = list(message.managers)
             self._remember_managers(self._managers)
-        self._told(message.node, message.root_ca)
-        self._told_port(message.data_path_port)
+        self._on_node(message.node, message.root_ca)
+        self._on_data_port(message.data_path_port)
 
     def _connection(self) -> tuple[Stub, str]:
         if self._current is None:
@@ -305,7 +305,7 @@ class Session:
 
     def reconnect(self, reason: str = "this node's role or certificate has changed") -> None:
         """End the session, and with it all its streams, and begin a new one."""
-        self._anew = reason
+        self._reconnect_reason = reason
         if self._ending is not None:
             self._ending.set()
 
@@ -368,7 +368,7 @@ class Session:
 
     async def _until_reconnect(self, asked: asyncio.Event) -> None:
         await asked.wait()
-        raise Unavailable(self._anew)
+        raise Unavailable(self._reconnect_reason)
 
     async def fetch_image(
         self, reference: str, have: Sequence[str] = ()
@@ -422,8 +422,8 @@ class Session:
             expected += 1
             applied = await self._worker.apply(message)
             if message.acknowledge and applied:
-                told = UpdateStatusRequest(session_id=session, applied=message.acknowledge)
-                await stub.unary("Dispatcher.UpdateStatus", told)
+                request = UpdateStatusRequest(session_id=session, applied=message.acknowledge)
+                await stub.unary("Dispatcher.UpdateStatus", request)
         raise Unavailable("the manager ended the assignments")
 
     async def _report(self, stub: Stub, session: str) -> None:
@@ -501,11 +501,11 @@ class Inputs:
             await self._changed.wait()
         if not self._closed:
             self._held.append(message)
-            self._tell()
+            self._notify_waiters()
 
     def close(self) -> None:
         self._closed = True
-        self._tell()
+        self._notify_waiters()
 
     def __aiter__(self) -> AsyncIterator[AnswerInput]:
         return self
@@ -515,10 +515,10 @@ class Inputs:
             await self._changed.wait()
         if not self._held:
             raise StopAsyncIteration
-        self._tell()
+        self._notify_waiters()
         return self._held.popleft()
 
-    def _tell(self) -> None:
+    def _notify_waiters(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
 

@@ -29,26 +29,26 @@ class Tables:
         self.networks: dict[str, NetworkTable] = {}
         self.ingress: tuple[IngressPort, ...] = ()
 
-    def take(self, told: Assignments) -> None:
+    def take(self, assignments: Assignments) -> None:
         """Apply a complete set or a delta. Raises Unavailable if a delta refers to an unknown table; the caller must
         then reopen the stream, which starts with the complete set."""
-        if told.complete:
+        if assignments.complete:
             self.networks.clear()
             self.ingress = ()
-        self.networks.update({table.network.id: table for table in told.networks})
-        for change in told.network_changes:
+        self.networks.update({table.network.id: table for table in assignments.networks})
+        for change in assignments.network_changes:
             table = self.networks.get(change.network_id)
             if table is None:
                 raise Unavailable(
                     f"received a change to network {change.network_id}, whose table this node does not have"
                 )
             self.networks[change.network_id] = changed_table(table, change)
-        for network_id in told.removed_networks:
+        for network_id in assignments.removed_networks:
             self.networks.pop(network_id, None)
-        if told.ingress is not None:
-            self.ingress = told.ingress
-        if told.ingress_changes:
-            self.ingress = changed_ingress(self.ingress, told.ingress_changes)
+        if assignments.ingress is not None:
+            self.ingress = assignments.ingress
+        if assignments.ingress_changes:
+            self.ingress = changed_ingress(self.ingress, assignments.ingress_changes)
 
     def reached_from(self, task: Task, *, besides: str) -> bool:
         """Return whether nodes other than `besides` (a node id) may be sending traffic to the task, over one of its
@@ -84,9 +84,9 @@ def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
     )
 
 
-def update(known: dict[str, T], news: Mapping[str, T], removed: Iterable[str]) -> None:
+def update(known: dict[str, T], updates: Mapping[str, T], removed: Iterable[str]) -> None:
     """Apply a delta to a dictionary keyed by id."""
-    known.update(news)
+    known.update(updates)
     for id in removed:
         known.pop(id, None)
 
@@ -95,6 +95,6 @@ def changed_ingress(
     ports: Iterable[IngressPort], changes: Iterable[IngressChange]
 ) -> tuple[IngressPort, ...]:
     """Return the port table with the ports of the changed services replaced."""
-    news = {change.service_id: change.ports for change in changes}
-    kept = [port for port in ports if port.service_id not in news]
-    return tuple(sorted((*kept, *(port for own in news.values() for port in own)), key=ingress_order))
+    updates = {change.service_id: change.ports for change in changes}
+    kept = [port for port in ports if port.service_id not in updates]
+    return tuple(sorted((*kept, *(port for own in updates.values() for port in own)), key=ingress_order))

@@ -20,7 +20,7 @@ from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
 from node_agent.task.lifecycle import Stopping
 from node_agent.task.offline_restart import ManagerLink
 from node_agent.task.records import Records, Remembered
-from node_agent.task.supervisor import AS_IT_SAYS, Supervisor, attempt
+from node_agent.task.supervisor import STOP_PER_SPEC, Supervisor, attempt
 from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal
@@ -84,7 +84,7 @@ class Worker:
         """The images in use at the last release. None before the first, when a previous agent's may be mounted."""
         self._going_down = False
         self._unsaved = asyncio.Event()
-        self._told = asyncio.Event()
+        self._assignments_changed = asyncio.Event()
         """Set, and then replaced, after each pass that updates the containers' networks."""
         self._left = asyncio.Event()
         """Set, and then replaced, whenever a task has been removed completely."""
@@ -177,7 +177,7 @@ class Worker:
             await self._sweep()
         return applied
 
-    def say_how_to_stop(self, task_id: str, how: Stopping) -> None:
+    def set_stop_options(self, task_id: str, how: Stopping) -> None:
         """Set the signal and grace period for the task's next stop. Raises NotFound if the task is not running here."""
         self.started(task_id).how_to_stop = how
 
@@ -195,7 +195,7 @@ class Worker:
         """Return the volumes of this node's tasks, as sent by the managers."""
         return self._dependencies.volumes.values()
 
-    async def restart(self, task_id: str, how: Stopping = AS_IT_SAYS) -> None:
+    async def restart(self, task_id: str, how: Stopping = STOP_PER_SPEC) -> None:
         """Restart a task's process; see `Supervisor.restart`. Raises NotFound if the task is not running here."""
         supervisor = self._supervisors.get(task_id)
         if supervisor is None or not supervisor.running:
@@ -255,8 +255,8 @@ class Worker:
             networks = frozenset(each.network_id for each in supervisor.task.networks)
             if supervisor.task.layer and supervisor.running and networks != supervisor.connected:
                 await attempt("change its networks", id, supervisor.reconnect())
-        self._told.set()
-        self._told = asyncio.Event()
+        self._assignments_changed.set()
+        self._assignments_changed = asyncio.Event()
 
     async def connected(self, container: str, networks: Collection[str]) -> None:
         """Wait until a standalone container, if running, is on exactly these networks. Raises Unavailable on
@@ -266,7 +266,7 @@ class Worker:
                 while (task := self.run_of(container)) and self._supervisors[task].connected != frozenset(
                     networks
                 ):
-                    await self._told.wait()
+                    await self._assignments_changed.wait()
         except TimeoutError:
             raise Unavailable(
                 f"container {container} could not be connected within {CONNECT_TIMEOUT:.0f} s"

@@ -149,7 +149,7 @@ class Client:
         # `LocalStub` supports only simple calls, and a caller that passes one makes no others.
         self._stub = cast("Stub", stub) if stub is not None else _connected(target, tls, timeout)
         self.target = target
-        self._news: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
+        self._notifiers: dict[tuple[tuple[str, str], ...], ChangeNotifier] = {}
 
     @classmethod
     def local(cls, socket: Path, timeout: float = 30.0, *, at_once: bool = False) -> Self:
@@ -186,8 +186,8 @@ class Client:
         await self.close()
 
     async def close(self) -> None:
-        for news in self._news.values():
-            await news.close()
+        for notifier in self._notifiers.values():
+            await notifier.close()
         await self._stub.close()
 
     def speaking_for(self, caller: Peer) -> Self:
@@ -461,13 +461,16 @@ class Client:
         request = EventsRequest(filters=pairs, after=after, snapshot=snapshot, brief=brief, marked=marked)
         return self._stub.stream("Control.Events", request)
 
-    async def news(self, *filters: tuple[str, str]) -> None:
+    async def wait_for_change(self, *filters: tuple[str, str]) -> None:
         """Wait until objects that match these event filters may have changed. See `pyswarm.remote.change_notifier`."""
         from pyswarm.remote.change_notifier import ChangeNotifier
 
-        if filters not in self._news:
-            self._news[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))
-        await self._news[filters].wait()
+        if filters not in self._notifiers:
+            self._notifiers[filters] = ChangeNotifier(lambda: self.events(filters, snapshot=True, brief=True))
+        await self._notifiers[filters].wait()
+
+    news = wait_for_change
+    """The name of `wait_for_change` in release 0.2.0."""
 
     def figures(self, services: Sequence[str] = ()) -> AsyncIterator[FiguresResponse]:
         """Stream the tasks' resource usage every few seconds, starting with the last hour's history. See

@@ -198,25 +198,25 @@ async def until_cut(
 ) -> AsyncGenerator[A, None]:
     """Yield the stream's messages. Its pump task is in `cutting` meanwhile; cancelling that task raises `reason()`."""
     held: deque[A] = deque()
-    news, room = asyncio.Event(), asyncio.Event()
+    arrived, room = asyncio.Event(), asyncio.Event()
 
     async def pump() -> None:
         async with aclosing(stream):
             async for message in stream:
                 held.append(message)
-                news.set()
+                arrived.set()
                 while len(held) >= AHEAD:
                     room.clear()
                     await room.wait()
 
     work = asyncio.ensure_future(pump())
-    work.add_done_callback(lambda _: news.set())
+    work.add_done_callback(lambda _: arrived.set())
     cutting.add(work)
     try:
         while held or not work.done():
             if not held:
-                news.clear()
-                await news.wait()
+                arrived.clear()
+                await arrived.wait()
             while held:
                 yield held.popleft()
                 room.set()

@@ -115,7 +115,7 @@ def _handler(route: Route, auth: Authenticator, clock: Clock) -> Next:
                 raise PermissionDenied(f"you need the {route.needs} role; your role is {person.role}")
             return await route.handler(Call(request, person, auth, clock))
         except PermissionDenied:
-            if await auth.person(session, anew=True) is None:
+            if await auth.person(session, refresh=True) is None:
                 return refusal(401, "your session has ended", auth=auth.kind)
             raise
 

@@ -45,8 +45,8 @@ class Authenticator(Protocol):
         address. Raises PermissionDenied."""
         ...
 
-    async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
-        """Return the session's user, or None if it is invalid. Unless `anew`, the result may be a few seconds old."""
+    async def person(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
+        """Return the session's user, or None if it is invalid. Cached for a few seconds, unless `refresh` is set."""
         ...
 
     def client(self, person: SignedInUser) -> Client:
@@ -57,7 +57,7 @@ class Authenticator(Protocol):
         """End the session."""
         ...
 
-    async def anew(self, person: SignedInUser) -> SignedInUser | None:
+    async def refresh(self, person: SignedInUser) -> SignedInUser | None:
         """Return the user with their current permissions, or None if they are no longer signed in."""
         ...
 
@@ -97,15 +97,15 @@ class TokenAuth:
         self._sessions.add(session)
         return session
 
-    async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
-        del anew
+    async def person(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
+        del refresh
         return self.owner if session in self._sessions else None
 
     def client(self, person: SignedInUser) -> Client:
         del person
         return self._client
 
-    async def anew(self, person: SignedInUser) -> SignedInUser | None:
+    async def refresh(self, person: SignedInUser) -> SignedInUser | None:
         return person
 
     def view(self, person: SignedInUser) -> tuple[Hashable, Client]:

@@ -96,10 +96,10 @@ class Loaded:
     specs: StackSpecs | None = None
 
     @property
-    def told(self) -> dict[str, Any]:
+    def serialized(self) -> dict[str, Any]:
         return {
-            "problems": [_told(each) for each in self.problems],
-            "warnings": [_told(each) for each in dict.fromkeys(self.warnings)],
+            "problems": [_serialize_problem(each) for each in self.problems],
+            "warnings": [_serialize_problem(each) for each in dict.fromkeys(self.warnings)],
             "missing": [_short(each) for each in self.missing],
             "services": sorted(self.project.services) if self.project is not None else [],
         }
@@ -131,7 +131,7 @@ def load(given: Submission) -> Loaded:
             [f"{HERE}/{given.main}"], environ={"HOME": f"{HERE}/~", "PWD": HERE}, disk=files, use=specs
         )
         found.warnings = found.project.warnings
-        found.problems = _beside(found.project)
+        found.problems = _relative_binds(found.project)
         found.specs = specs(found.project)
         found.warnings = [*found.warnings, *found.specs.warnings, *_unbuilt(found.project, found.specs)]
     except ComposeErrors as errors:
@@ -139,7 +139,7 @@ def load(given: Submission) -> Loaded:
     return found
 
 
-def _beside(project: Project) -> list[Problem]:
+def _relative_binds(project: Project) -> list[Problem]:
     """Report relative bind mounts. They refer to directories next to the Compose file, which no node has."""
     from compose.errors import Problem
     from compose.tree import mapping, sequence
@@ -177,7 +177,7 @@ def _short(text: str) -> str:
     return _PREFIX.sub("", text)
 
 
-def _told(problem: Problem) -> dict[str, Any]:
+def _serialize_problem(problem: Problem) -> dict[str, Any]:
     position = problem.position
     related = "".join(f" ({what} at {where})" for what, where in problem.related)
     return {
@@ -195,10 +195,10 @@ def _told(problem: Problem) -> dict[str, Any]:
 async def check(call: Call) -> web.StreamResponse:
     """Return the errors with their lines. The browser calls this while the user types."""
     found = await asyncio.to_thread(load, read(await call.body()))
-    return answer(found.told)
+    return answer(found.serialized)
 
 
-async def _good(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
+async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
     """Return the stack's specs. Raises Invalid with all errors."""
     given = read(await call.body())
     check_name(given.stack)
@@ -210,7 +210,7 @@ async def _good(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
 
 async def plan(call: Call) -> web.StreamResponse:
     """Return what a deploy would change, in order, without changing anything."""
-    given, found, specs = await _good(call)
+    given, found, specs = await _valid_specs(call)
     from compose.deployment import planned
     from compose.plan import render_json
     from web import planner
@@ -218,7 +218,7 @@ async def plan(call: Call) -> web.StreamResponse:
     meant = await planned(call.client, specs, given.prune, planner.plan)
     return answer(
         {
-            **found.told,
+            **found.serialized,
             **json.loads(render_json(meant.plan)),
             "edges": meant.plan.edges,
             "said": meant.warnings,
@@ -229,7 +229,7 @@ async def plan(call: Call) -> web.StreamResponse:
 
 async def deploy(call: Call) -> web.StreamResponse:
     """Deploy atomically. Pass the response's `services` to `progress` to follow the rollout."""
-    given, _, specs = await _good(call)
+    given, _, specs = await _valid_specs(call)
     from compose import deployment
 
     resolve = "always" if given.resolve else "never"
@@ -257,13 +257,13 @@ class _Latest:
 
     def show(self, found: Sequence[Progress], waiting: float) -> None:
         """See `pyswarm.status.convergence.wait.View`."""
-        self._say({"services": [_shown(each) for each in found], "waiting": round(waiting)})
+        self._publish({"services": [_shown(each) for each in found], "waiting": round(waiting)})
 
     def finish(self, found: Sequence[Progress]) -> None:
         """See `pyswarm.status.convergence.wait.View`."""
-        self._say({"services": [_shown(each) for each in found], "waiting": 0, "done": notes(found)})
+        self._publish({"services": [_shown(each) for each in found], "waiting": 0, "done": notes(found)})
 
-    def _say(self, message: dict[str, Any]) -> None:
+    def _publish(self, message: dict[str, Any]) -> None:
         if message != self.message:
             self.message = message
             self.changed.set()
@@ -290,8 +290,8 @@ async def progress(call: Call) -> web.StreamResponse:
         async with run_concurrently(converged(call.client, wanted, call.clock, latest)) as (work,):
             over = False
             while not over:
-                async with run_concurrently(latest.changed.wait()) as (news,):
-                    await until_first(work, news)
+                async with run_concurrently(latest.changed.wait()) as (change,):
+                    await until_first(work, change)
                 over = work.done()
                 if latest.changed.is_set():
                     latest.changed.clear()

@@ -188,15 +188,15 @@ def _update(status: UpdateStatus) -> Said:
 
 def _differences(service: Service, before: Service) -> Iterator[str]:
     old, new = before.spec, service.spec
-    told: set[str] = set()
+    covered: set[str] = set()
     if old.task.container.image != new.task.container.image:
         yield f"image {_image(before)} → {_image(service)}"
-        told = {"task", "labels"}  # a stack's service has its image in a label, too
+        covered = {"task", "labels"}  # a stack's service has its image in a label, too
     if before.replicas != service.replicas:
         yield f"replicas {before.replicas} → {service.replicas}"
-        told |= {"mode"}
+        covered |= {"mode"}
     for part in own_fields(new):
-        if part.name not in told and getattr(old, part.name) != getattr(new, part.name):
+        if part.name not in covered and getattr(old, part.name) != getattr(new, part.name):
             yield f"{_PARTS.get(part.name, part.name.replace('_', ' '))} changed"
 
 

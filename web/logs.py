@@ -61,7 +61,7 @@ class Rows:
             text = f"{text[:LONGEST]} … ({len(text) - LONGEST} more characters in the download)"
         return place, message.nanos // 1000, int(message.stream == "stderr"), text
 
-    def told(self, rows: Sequence[Row]) -> dict[str, object]:
+    def serialize(self, rows: Sequence[Row]) -> dict[str, object]:
         """Return the message for the browser. The rows are flattened into one list, which parses faster."""
         new, self.new = self.new, []
         return {"tasks": new, "rows": [part for row in rows for part in row]}
@@ -104,7 +104,7 @@ async def past(call: Call) -> web.StreamResponse:
         mine = map(rows.of, piece.lines)
         found[:0] = [row for row in mine if find in row[3].casefold()] if find else mine
         if piece.before is None or len(found) >= PAGE // 4 or read >= MOST_READ:
-            return answer({**rows.told(found), "before": piece.before, "warnings": warnings})
+            return answer({**rows.serialize(found), "before": piece.before, "warnings": warnings})
         tail = tail * 2 if len(piece.lines) < PAGE // 4 else tail
         before = piece.before
 
@@ -182,7 +182,7 @@ async def follow(call: Call) -> web.StreamResponse:
                 await room.acquire()
                 found = sorted((each for each in batch if isinstance(each, tuple)), key=lambda row: row[1])
                 warnings = [each for each in batch if isinstance(each, str)]
-                await socket.send_json({**rows.told(found), "warnings": warnings})
+                await socket.send_json({**rows.serialize(found), "warnings": warnings})
     return socket.response
 
 

@@ -44,12 +44,12 @@ class PasswordAuth:
         answer = await self._client.sign_in(given.get("name", ""), given.get("password", ""), source)
         return answer.session
 
-    async def person(self, session: str, *, anew: bool = False) -> SignedInUser | None:
+    async def person(self, session: str, *, refresh: bool = False) -> SignedInUser | None:
         if not session.isascii() or not session.isprintable() or not session:
             return None
         now = self._clock.monotonic()
         at, known = self._known.get(session, (-FRESH, None))
-        if known is not None and now - at < FRESH and not anew:
+        if known is not None and now - at < FRESH and not refresh:
             return known
         try:
             user = (await self._as(session).info()).user
@@ -67,8 +67,8 @@ class PasswordAuth:
     def client(self, person: SignedInUser) -> Client:
         return self._as(person.session if isinstance(person, SignedIn) else "none")
 
-    async def anew(self, person: SignedInUser) -> SignedInUser | None:
-        return await self.person(person.session, anew=True) if isinstance(person, SignedIn) else None
+    async def refresh(self, person: SignedInUser) -> SignedInUser | None:
+        return await self.person(person.session, refresh=True) if isinstance(person, SignedIn) else None
 
     def view(self, person: SignedInUser) -> tuple[Hashable, Client]:
         """Users with a cluster-wide role see everything, so they share this process's own client."""

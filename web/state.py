@@ -63,7 +63,7 @@ def watching(auth: Authenticator, clock: Clock) -> Callable[[web.Application], A
 async def follow(call: Call) -> web.StreamResponse:
     """Stream the state until the user's permissions change. The watch is shared, so the managers cannot end it for
     one user."""
-    person = await call.auth.anew(call.person)
+    person = await call.auth.refresh(call.person)
     if person is None:
         raise PermissionDenied(CHANGED)
     watch = call.request.app[KEY].of(person)
@@ -88,7 +88,7 @@ async def _changed(call: Call, person: SignedInUser) -> None:
         try:
             async with aclosing(events) as changes:
                 async for _ in changes:
-                    if await call.auth.anew(person) != person:
+                    if await call.auth.refresh(person) != person:
                         return
         except PermissionDenied:
             return

@@ -23,18 +23,18 @@ MOST_TOGETHER = 500
 async def follow(call: Call) -> web.StreamResponse:
     async with (
         call.socket() as socket,
-        aclosing(together(_told(call.client), MOST_TOGETHER, TOGETHER)) as batches,
+        aclosing(together(_lines(call.client), MOST_TOGETHER, TOGETHER)) as batches,
     ):
         async for batch in batches:
             await socket.send_json({"events": batch})
     return socket.response
 
 
-async def _told(client: Client) -> AsyncGenerator[dict[str, Any]]:
+async def _lines(client: Client) -> AsyncGenerator[dict[str, Any]]:
     narrator = EventFormatter()
     async for event in client.events(after=1):
-        if (told := narrator.tell(event)) is not None:
-            yield told
+        if (entry := narrator.tell(event)) is not None:
+            yield entry
 
 
 ROUTES = (Route("GET", "/api/events", follow),)

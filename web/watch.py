@@ -63,13 +63,13 @@ class Viewer:
     """The changes that one browser has not received yet."""
 
     def __init__(self) -> None:
-        self.anew = True
+        self.needs_snapshot = True
         """Whether the browser must discard its state."""
         self.refs: set[Ref] = set()
         self.said: set[Ref] = set()
         self.lost: str | None = None
         """Why the managers are unreachable; "" once they are back, None if that has not changed."""
-        self.news = asyncio.Event()
+        self.wakeup = asyncio.Event()
 
 
 class Watch:
@@ -107,8 +107,8 @@ class Watch:
         """Yield the messages for one browser."""
         async with self._looking() as viewer:
             while True:
-                await viewer.news.wait()
-                if not viewer.anew:
+                await viewer.wakeup.wait()
+                if not viewer.needs_snapshot:
                     await asyncio.sleep(GATHER)
                 yield self._message(viewer)
 
@@ -118,7 +118,7 @@ class Watch:
         self._viewers.add(viewer)
         self.begin()
         if self._synced:
-            self._tell_all(viewer)
+            self._queue_snapshot(viewer)
         try:
             yield viewer
         finally:
@@ -140,9 +140,9 @@ class Watch:
     def _message(self, viewer: Viewer) -> dict[str, Any]:
         """Return the viewer's pending changes and mark them as sent."""
         message: dict[str, Any] = {"now": self._clock.now()}
-        if viewer.anew and self._synced:
+        if viewer.needs_snapshot and self._synced:
             message["anew"] = True
-            viewer.anew = False
+            viewer.needs_snapshot = False
         put: dict[str, list[Any]] = {}
         gone: dict[str, list[str]] = {}
         for kind, id in sorted(viewer.refs):
@@ -151,22 +151,24 @@ class Watch:
                 gone.setdefault(kind, []).append(id)
             else:
                 put.setdefault(kind, []).append(brief(obj))
-        said = {f"{kind}/{id}": _told(self._said.get((kind, id))) for kind, id in sorted(viewer.said)}
+        said = {
+            f"{kind}/{id}": _serialize_status(self._said.get((kind, id))) for kind, id in sorted(viewer.said)
+        }
         for name, value in (("put", put), ("gone", gone), ("said", said)):
             if value:
                 message[name] = value
         if viewer.lost is not None:
             message["lost"] = viewer.lost
         viewer.refs, viewer.said, viewer.lost = set(), set(), None
-        viewer.news.clear()
+        viewer.wakeup.clear()
         return message
 
-    def _tell_all(self, viewer: Viewer) -> None:
-        viewer.anew = True
+    def _queue_snapshot(self, viewer: Viewer) -> None:
+        viewer.needs_snapshot = True
         viewer.refs = {(kind, id) for kind, found in self._objects.items() for id in found}
         viewer.said = set(self._said)
         viewer.lost = self._lost or viewer.lost
-        viewer.news.set()
+        viewer.wakeup.set()
 
     # ------------------------------------------------------------------------------ following the managers
 
@@ -176,17 +178,17 @@ class Watch:
                 await self._listen()
             except PyswarmError as error:
                 log.info("cannot reach the managers: %s", error)
-                self._trouble(str(error))
+                self._set_connection_error(str(error))
             except Exception as error:
                 log.exception("events could not be followed")
-                self._trouble(f"{type(error).__name__}: {error}")
+                self._set_connection_error(f"{type(error).__name__}: {error}")
             await asyncio.sleep(AGAIN)
 
-    def _trouble(self, text: str) -> None:
+    def _set_connection_error(self, text: str) -> None:
         self._lost = text
         for viewer in self._viewers:
             viewer.lost = text
-            viewer.news.set()
+            viewer.wakeup.set()
 
     async def _listen(self) -> None:
         events = cast("AsyncGenerator[EventMessage]", self._client.events(snapshot=True, brief=True))
@@ -215,7 +217,7 @@ class Watch:
         )
         for viewer in self._viewers:
             viewer.lost = ""
-            self._tell_all(viewer)
+            self._queue_snapshot(viewer)
 
     def _keep(self, obj: Object) -> None:
         kind = kind_of(obj)
@@ -251,7 +253,7 @@ class Watch:
             self._keep(obj)
         for viewer in self._viewers:
             viewer.refs.add((kind, obj.id))
-            viewer.news.set()
+            viewer.wakeup.set()
         if isinstance(obj, Task):
             self._ask_about({("service", obj.service_id)})
         elif isinstance(obj, (Service, Volume)):
@@ -286,19 +288,19 @@ class Watch:
         for kind, id in sorted(refs):
             obj = self._objects.get(kind, {}).get(id)
             if isinstance(obj, Service):
-                self._say((kind, id), self._of_service(obj))
+                self._set_status((kind, id), self._of_service(obj))
             elif isinstance(obj, Node):
-                self._say((kind, id), self._of_node(obj, on[id]))
+                self._set_status((kind, id), self._of_node(obj, on[id]))
             elif isinstance(obj, Volume):
-                self._say((kind, id), self._of_volume(obj))
+                self._set_status((kind, id), self._of_volume(obj))
 
-    def _say(self, ref: Ref, said: Said) -> None:
+    def _set_status(self, ref: Ref, said: Said) -> None:
         if said == self._said.get(ref):
             return
         self._said[ref] = said
         for viewer in self._viewers:
             viewer.said.add(ref)
-            viewer.news.set()
+            viewer.wakeup.set()
 
     def _of_volume(self, volume: Volume) -> Said:
         answer = diagnosis.volume(volume, self._cluster(()))
@@ -356,7 +358,7 @@ def _found(event: EventMessage) -> Sequence[Object]:
     return tuple(obj for kind in KINDS for obj in getattr(event.found, f"{kind}s", ()))
 
 
-def _told(said: Said | None) -> dict[str, Any] | None:
+def _serialize_status(said: Said | None) -> dict[str, Any] | None:
     """Serialize a status; None for a removed object."""
     if said is None:
         return None

@@ -28,7 +28,7 @@ async def backed_up(client: Client, volume: Volume) -> Volume:
     found = await client.back_up(volume)
     asked = found.backups.asked
     while found.backups.tried < asked:
-        await client.news(("type", "volume"))
+        await client.wait_for_change(("type", "volume"))
         found = await client.get(Volume, found.id)
     failure = backup_failure(found.backups)
     if failure is not None and failure.code == Code.PRUNE_FAILED:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pyswarm.client import Client
 
 
-def told(event: EventMessage) -> dict[str, str]:
+def event_attributes(event: EventMessage) -> dict[str, str]:
     """Return an event's attributes: the object's name, the user who made the change, the object's new state and, for a
     stopped task, its exit code and error."""
     found = {"name": event.name, "by": event.by}
@@ -62,7 +62,7 @@ def told(event: EventMessage) -> dict[str, str]:
 def struct(event: EventMessage) -> Struct:
     """Convert an event to the Engine API's format."""
     nanos = round(event.time * 1_000_000_000)
-    attributes = told(event)
+    attributes = event_attributes(event)
     return Struct(
         {
             "Type": event.kind,
@@ -79,7 +79,7 @@ def struct(event: EventMessage) -> Struct:
 
 def line(event: EventMessage) -> str:
     """Format an event as `docker events` prints it without --format."""
-    more = ", ".join(f"{key}={value}" for key, value in told(event).items())
+    more = ", ".join(f"{key}={value}" for key, value in event_attributes(event).items())
     name = f" ({more})" if more else ""
     stamp = rfc3339_nanos(round(event.time * 1_000_000_000))
     return f"{stamp} {event.kind} {event.action} {event.id}{name}"
@@ -100,7 +100,7 @@ async def events(client: Client, filters: tuple[str, ...], format: str, since: s
     now = app.now()
     first, last = moment(since, now), moment(until, now)
     coming = client.events(values.filters(filters), after=1 if first else 0, marked=True)
-    async with aclosing(ending(coming, last, app.now, past=bool(first), marked=True)) as told:
-        async for event in told:
+    async with aclosing(ending(coming, last, app.now, past=bool(first), marked=True)) as bounded:
+        async for event in bounded:
             if first <= event.time <= (last or event.time):
                 click.echo(executed(template, struct(event)) if template else line(event))

@@ -195,7 +195,7 @@ async def _follow(client: Client, *, quiet: bool) -> None:
     drawn = 0
     while last is None or not last.done:
         if last is not None:
-            await client.news(("type", "node"), ("type", "cluster"))
+            await client.wait_for_change(("type", "node"), ("type", "cluster"))
         try:
             now = progress(await cluster_of(client), await client.nodes())
         except Unavailable:

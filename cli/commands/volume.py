@@ -386,9 +386,9 @@ async def remove(client: Client, volumes: tuple[str, ...], force: bool) -> None:
             raise
         for copy in await remove_volume(client, found, force=force):
             if copy.size is not None:
-                told = _copy_fields(app, found, copy)
-                last = f", {told['LastWriter']}" if copy.copied_at else _last_written(app, copy)
-                warn(f"{found.spec.name}: {told['Size']} on {told['Node']}{last}")
+                described = _copy_fields(app, found, copy)
+                last = f", {described['LastWriter']}" if copy.copied_at else _last_written(app, copy)
+                warn(f"{found.spec.name}: {described['Size']} on {described['Node']}{last}")
 
     await inspection.remove_each(volumes, one)
 

@@ -110,7 +110,7 @@ class Foreground:
             await self._tick()
 
     async def _tick(self) -> None:
-        await first_result(self._pressed.wait(), self._scope.news())
+        await first_result(self._pressed.wait(), self._scope.wait_for_change())
         self._pressed.clear()
 
     def _report_exits(self) -> bool:

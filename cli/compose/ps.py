@@ -239,8 +239,8 @@ async def events(scope: Scope, as_json: bool, since: str, until: str, names: tup
     stream = scope.client.events(
         [("type", "task"), ("type", "service")], after=1 if first else 0, marked=True
     )
-    async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as told:
-        async for event in told:
+    async with aclosing(ending(stream, last, scope.app.now, past=bool(first), marked=True)) as bounded:
+        async for event in bounded:
             if event.time < first:
                 continue
             if last and event.time > last:
@@ -308,27 +308,27 @@ async def volumes(scope: Scope, format: str, quiet: bool, names: tuple[str, ...]
 async def wait(scope: Scope, down_project: bool, names: tuple[str, ...]) -> int:
     """Block until the services' containers stop, and exit with the code of the last one."""
     services = scope.chosen(names)
-    told: dict[str, int] = {}
+    reported: dict[str, int] = {}
     while True:
         mine = containers(services, scope.tasks)
         if not mine:
             raise NotFound(f"no containers for project {scope.name}: {', '.join(names)}")
         for each in mine:
-            if not each.over or each.task.id in told:
+            if not each.over or each.task.id in reported:
                 continue
-            told[each.task.id] = exit_code(each.task)
+            reported[each.task.id] = exit_code(each.task)
             click.echo(f'container "{each.name}" exited with status code {exit_code(each.task)}')
-        if down_project and told:
+        if down_project and reported:
             await _drop(scope)
             break
-        if all(each.task.id in told for each in mine):
+        if all(each.task.id in reported for each in mine):
             break
-        await scope.news()
+        await scope.wait_for_change()
         await scope.refresh()
         services = _still(services, scope.services)
         if not services:
             break
-    return list(told.values())[-1] if told else 0
+    return list(reported.values())[-1] if reported else 0
 
 
 def _still(before: Sequence[Service], now: Sequence[Service]) -> list[Service]:

@@ -342,7 +342,7 @@ class _Foreground:
             task = await _task_of(self._scope, self._made)
             if task is not None and task.status.state >= TaskState.STARTING:
                 break
-            await self._scope.news()
+            await self._scope.wait_for_change()
         if not alive(task.status.state):
             return exit_code(task)
         self._task = task
@@ -356,7 +356,7 @@ class _Foreground:
             task = await _task_of(self._scope, self._made)
             if task is not None and task.status.state >= TaskState.RUNNING:
                 await asyncio.Event().wait()
-            await self._scope.news()
+            await self._scope.wait_for_change()
 
     async def _attached(self, task: Task) -> int:
         from cli.commands.execute import attach
@@ -386,7 +386,7 @@ class _Foreground:
                 while (task := await _task_of(self._scope, self._made)) is not None:
                     if not alive(task.status.state):
                         return exit_code(task)
-                    await self._scope.news()
+                    await self._scope.wait_for_change()
         raise error
 
 

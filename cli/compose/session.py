@@ -88,9 +88,9 @@ class Scope:
 
         return [("label", f"{STACK_LABEL}={self.name}")]
 
-    async def news(self) -> None:
+    async def wait_for_change(self) -> None:
         """Wait until something in the project may have changed."""
-        await self.client.news(*self.label)
+        await self.client.wait_for_change(*self.label)
 
     async def refresh(self) -> None:
         """Reload the project's services and tasks from the cluster."""

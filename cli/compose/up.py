@@ -14,7 +14,7 @@ from cli.compose.provider import providers
 from cli.compose.services import UpOptions, begin, bring, needed_by, restarted
 from cli.compose.session import ComposeCommand, Scope, in_project, refuse, say, specs_of
 from cli.compose.state import container_name, short_name
-from cli.compose.wait import standing_before, until_started
+from cli.compose.wait import task_ids_by_name, until_started
 from cli.compose.watch import watching
 from cli.lazy import option_set
 from pyswarm.errors import Invalid, NotFound
@@ -92,7 +92,7 @@ async def up(scope: Scope, names: tuple[str, ...], **options: Any) -> int | None
     began = scope.app.now()
     specs = _selected(scope, names, bool(options["no_deps"]))
     meant = [] if options["no_deps"] and names else names or list(scope.loaded().services)
-    before = standing_before(scope)
+    before = task_ids_by_name(scope)
     ids = await bring(scope, specs, UpOptions.among(names=names, providers=meant, **options))
     if options["no_start"] or settings().dry_run:
         return None
@@ -242,7 +242,7 @@ async def scale(scope: Scope, no_deps: bool, scales: tuple[str, ...]) -> None:
     if missing:
         raise NotFound(f"service {missing[0]} has no containers yet: create them with `compose up --scale`")
     ids: list[str] = []
-    before = standing_before(scope)
+    before = task_ids_by_name(scope)
     for each in chosen:
         count = counts[short_name(each)]
         for slot in range(1, count + 1):

@@ -188,7 +188,7 @@ def obstacles(
     return list(dict.fromkeys(problems))
 
 
-def hopeless(tasks: Sequence[Task], now: float) -> str:
+def failure_heading(tasks: Sequence[Task], now: float) -> str:
     """Return the heading of the error for containers that cannot make progress, or "" if they still can."""
     slots: dict[str, list[Task]] = {}
     for task in sorted(tasks, key=age_order):
@@ -200,7 +200,7 @@ def hopeless(tasks: Sequence[Task], now: float) -> str:
     return ""
 
 
-def standing_before(scope: Scope) -> dict[str, str]:
+def task_ids_by_name(scope: Scope) -> dict[str, str]:
     """Map each container's name to its task id, or to "" if it has exited."""
     found = containers(scope.services, scope.tasks)
     return {each.name: each.task.id if alive(each.task.status.state) else "" for each in found}
@@ -228,9 +228,9 @@ async def until_started(
 ) -> None:
     """Wait until all containers of the services have started, printing a line for each. Raises NotStarted, also if the
     remaining ones stay unschedulable or keep failing. Callers that create containers pass `before` (see
-    `standing_before`)."""
+    `task_ids_by_name`)."""
     former = unhealthy_task_ids(scope.tasks)
-    told: set[object] = set()
+    reported: set[object] = set()
     patience = moved = asyncio.get_running_loop().time()
     patience += PATIENCE
     try:
@@ -246,24 +246,28 @@ async def until_started(
                     completing=_waited_for(scope.services, "service_completed_successfully"),
                 )
                 for each in found.done:
-                    if each.name not in told:
-                        told.add(each.name)
+                    if each.name not in reported:
+                        reported.add(each.name)
                         for step in _progress_steps(each, before, healthy):
                             say("Container", each.name, step)
                 if problems := obstacles(found, scope.services, scope.tasks, former, ids if healthy else ()):
                     raise NotStarted("\n".join(problems))
                 if not found.waiting:
                     return
-                reason = hopeless([each for each in scope.tasks if each.service_id in ids], scope.app.now())
+                reason = failure_heading(
+                    [each for each in scope.tasks if each.service_id in ids], scope.app.now()
+                )
                 if not reason:
                     moved = asyncio.get_running_loop().time()
                 elif timeout is None and asyncio.get_running_loop().time() - moved >= STANDSTILL:
                     raise NotStarted("\n".join((reason, *found.waiting)))
                 if asyncio.get_running_loop().time() >= patience:
-                    for line in [each for each in found.waiting if found.keys.get(each, each) not in told]:
-                        told.add(found.keys.get(line, line))
+                    for line in [
+                        each for each in found.waiting if found.keys.get(each, each) not in reported
+                    ]:
+                        reported.add(found.keys.get(line, line))
                         warn(f"waiting for {line}")
-                await scope.news()
+                await scope.wait_for_change()
     except TimeoutError:
         left = "\n".join(f"  {line}" for line in found.waiting)  # pyright: ignore[reportPossiblyUnboundVariable]
         raise NotStarted(f"application not healthy after {timeout:g}s:\n{left}") from None
@@ -297,7 +301,7 @@ async def until_ended(
             await signal_tasks(scope, [each.task for each in living], "SIGKILL")
         with suppress(TimeoutError):
             async with asyncio.timeout_at(kill_at):
-                await scope.news()
+                await scope.wait_for_change()
         everyone = await heard_of(scope.client, await scope.client.tasks(scope.label))
     await scope.refresh()
 

@@ -280,7 +280,7 @@ class Watcher:
         names = sorted({rule.service for rule in self._rules if rule.initial})
         await self._scope.refresh()
         while any(self._starting(name) for name in names):
-            await self._scope.news()
+            await self._scope.wait_for_change()
             await self._scope.refresh()
         paths = [
             str(Path(place) / name)

@@ -25,7 +25,7 @@ from pyswarm.transport.leader_search import LeaderSearch
 
 DEMOTE_TIMEOUT = 60.0
 """Seconds that a leaving manager may be idle without having become a worker."""
-TELL_TIMEOUT = 5.0
+NOTIFY_TIMEOUT = 5.0
 """Seconds that each manager has to acknowledge that this node has left."""
 KEPT = ("volumes", "images", "images-conf")
 """The parts of the agent's state that stay when a node leaves, because the user may want them again."""
@@ -67,7 +67,7 @@ def leave(
         config = _resigned(config, untold)
     stop(config)
     take_down(config, purge=purge)
-    if asyncio.run(_tell(config)):
+    if asyncio.run(_notify_managers(config)):
         untold = []
     forget(config, purge=purge)
     return untold
@@ -113,7 +113,7 @@ async def _why_not(config: NodeConfig) -> str:
 
     text = "you are attempting to leave the swarm on a node that is participating as a manager. "
     try:
-        async with Client.local(config.socket, timeout=TELL_TIMEOUT) as client:
+        async with Client.local(config.socket, timeout=NOTIFY_TIMEOUT) as client:
             own = await client.get(Node, "self")
             managers = [n for n in await client.nodes() if n.manager_status and n.manager_status.raft_id]
     except PyswarmError:
@@ -159,7 +159,7 @@ async def _demote_self(config: NodeConfig) -> bool:
     from pyswarm.client import Client
     from pyswarm.objects import Node
 
-    async with Client.local(config.socket, timeout=2 * TELL_TIMEOUT) as client:
+    async with Client.local(config.socket, timeout=2 * NOTIFY_TIMEOUT) as client:
         node = await client.get(Node, "self")
         if node.spec.role != "manager":
             return True
@@ -172,7 +172,7 @@ async def _demote_self(config: NodeConfig) -> bool:
 # ------------------------------------------------------------------------------------------ any node
 
 
-async def _tell(config: NodeConfig) -> bool:
+async def _notify_managers(config: NodeConfig) -> bool:
     """Notify the managers that this node has left. Return whether one accepted that and this node is a worker."""
     from pyswarm.api import Empty
     from pyswarm.transport.rpc import TLS, Stub, channel
@@ -183,7 +183,7 @@ async def _tell(config: NodeConfig) -> bool:
             continue
         try:
             tls = TLS(config.cert("ca.pem"), config.cert("node.pem"), config.cert("node.key"))
-            stub = Stub(channel(f"ipv4:{address}", tls=tls), TELL_TIMEOUT)
+            stub = Stub(channel(f"ipv4:{address}", tls=tls), NOTIFY_TIMEOUT)
             try:
                 await stub.unary("Dispatcher.Leave", Empty())
             finally:

@@ -43,9 +43,11 @@ def chosen(what: Sequence[str], scratch: Path) -> Packages:
             raise NotFound(f"no such file: {file}: pass a package (.deb, .whl), or a version such as 1.2.0")
     versions = {version for file in files if (version := version_of(file.name))}
     if len(versions) != 1:
-        told = f"have the versions {', '.join(sorted(versions))}" if versions else "are not pyswarm packages"
+        problem = (
+            f"have the versions {', '.join(sorted(versions))}" if versions else "are not pyswarm packages"
+        )
         raise Invalid(
-            f"{', '.join(what)} {told}: pass packages of one version, with the file names that they were built with"
+            f"{', '.join(what)} {problem}: pass packages of one version, with the file names that they were built with"
         )
     return Packages(versions.pop(), files)
 

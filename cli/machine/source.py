@@ -20,11 +20,11 @@ def way() -> str:
     found = metadata.distribution("pyswarm")
     checkout = Path(__file__).parents[2]
     if (checkout / "packaging").is_dir():
-        return told(found.version, sys.prefix, {"url": checkout.as_uri()})
-    return told(found.version, sys.prefix, packing.origin())
+        return install_hint(found.version, sys.prefix, {"url": checkout.as_uri()})
+    return install_hint(found.version, sys.prefix, packing.origin())
 
 
-def told(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
+def install_hint(version: str, prefix: str, origin: Mapping[str, Any]) -> str:
     """Return that suggestion for an installation. `origin` is pip's record of where pyswarm came from (PyPA's
     direct_url.json); {} for an index. Pure."""
     url = str(origin.get("url", ""))

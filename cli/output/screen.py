@@ -36,10 +36,10 @@ def fitted(lines: Sequence[str], columns: int) -> list[str]:
     columns, shortens ids, then truncates the widest cells. Names are never truncated."""
     rows = [line.split("\t") for line in lines]
     if len(rows) > 1 and _taken(rows) > columns:
-        told = [
+        kept_columns = [
             i for i, column in enumerate(zip(*rows[1:], strict=True)) if i == 0 or any(map(str.strip, column))
         ]
-        rows = [[_FULL_ID.sub(r"\1", row[i]) if i == 0 else row[i] for i in told] for row in rows]
+        rows = [[_FULL_ID.sub(r"\1", row[i]) if i == 0 else row[i] for i in kept_columns] for row in rows]
     whole = [[*row] for row in rows]
     while (over := _taken(rows) - columns) > 0:
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -63,9 +63,9 @@ def _cut(text: str, keep: int, header: str) -> str:
 
 def _folded(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
     """Spread each row over several lines, with as many columns per line as fit and continuation lines indented."""
-    told = [i for i, name in enumerate(rows[0]) if name not in _IMPLIED]
+    kept_columns = [i for i, name in enumerate(rows[0]) if name not in _IMPLIED]
     table = [
-        [_cut(row[i], _IMAGE_WIDTH, rows[0][i]) if rows[0][i] == _IMAGE else row[i] for i in told]
+        [_cut(row[i], _IMAGE_WIDTH, rows[0][i]) if rows[0][i] == _IMAGE else row[i] for i in kept_columns]
         for row in rows
     ]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]

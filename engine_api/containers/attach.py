@@ -157,8 +157,8 @@ async def _resume_from_logs(client: Client, container: Container, heard: Heard, 
 
 
 def _logs_of(container: Container) -> LogsRequest:
-    by_hand = container.service is not None
-    return LogsRequest(services=(container.id,)) if by_hand else LogsRequest(tasks=(container.id,))
+    standalone = container.service is not None
+    return LogsRequest(services=(container.id,)) if standalone else LogsRequest(tasks=(container.id,))
 
 
 async def _replay_logs(client: Client, container: Container, peer: TerminalUser) -> None:

@@ -17,7 +17,7 @@ from engine_api.containers import host_config, naming, validation
 from engine_api.containers.attach import KEY as ATTACHED
 from engine_api.containers.followers import served
 from engine_api.containers.logs_stats import find, live, refreshed
-from engine_api.containers.store import by_hand, changeable
+from engine_api.containers.store import changeable, standalone_service
 from engine_api.containers.view import Container, containers, exit_code
 from engine_api.containers.watch import PATIENCE, NotStarted, end, removal, seen, started
 from engine_api.events.local_events import in_container
@@ -65,7 +65,7 @@ async def start(call: Call) -> web.Response:
         raise Conflict("cannot start a paused container, try unpause instead")
     if container.running:
         return done(304)
-    service = by_hand(container, "its service starts it")
+    service = standalone_service(container, "its service starts it")
     await begin(call, container, service)
     return done(204)
 
@@ -227,7 +227,7 @@ async def restart(call: Call) -> web.Response:
     """Restart a container in place, keeping its writable layer. A stopped container is started."""
     container = await find(call.client, call.part("id"))
     if not container.running:
-        await begin(call, container, by_hand(container, "its service starts it"))
+        await begin(call, container, standalone_service(container, "its service starts it"))
         return done(204)
     task = live(container)
     question = Restart(task=task.id, timeout=_grace(call), signal=_stop_signal(call))
@@ -239,7 +239,7 @@ async def restart(call: Call) -> web.Response:
             raise
         await _stop(call.client, container, _grace(call), call.text("signal"))
         container = await refreshed(call.client, container.service)
-        await begin(call, container, by_hand(container, "its service starts it"))
+        await begin(call, container, standalone_service(container, "its service starts it"))
         return done(204)
     await seen(call.client, task, lambda now: now.started_at != task.status.started_at)
     return done(204)
@@ -267,7 +267,7 @@ async def rename(call: Call) -> web.Response:
     if name == container.name:
         raise Invalid("Renaming a container with the same name as its current name")
     naming.check(name)
-    service = by_hand(container, "it is named after its service")
+    service = standalone_service(container, "it is named after its service")
     async with naming.taking(call.client, name):
         await call.client.amend(service, lambda spec: replace(spec, name=name))
     return done(204)
@@ -282,7 +282,7 @@ async def unlink(call: Call) -> web.Response:
     if not parent:
         raise Conflict("Conflict, cannot remove the default link name of the container")
     container = await find(call.client, parent)
-    service = by_hand(container, "its service has no links")
+    service = standalone_service(container, "its service has no links")
     kept = tuple(each for each in container.spec.container.links if each.rpartition(":")[2] != alias)
     if len(kept) == len(container.spec.container.links):
         raise NotFound(f"Cannot get link {alias} of container {parent}")
@@ -301,14 +301,14 @@ async def remove(call: Call) -> web.Response:
         return await unlink(call)
     client, container = call.client, await find(call.client, call.part("id"))
     if container.state in LIVE and not call.flag("force"):
-        way_out = ": stop the container before removing or force remove"
+        hint = ": stop the container before removing or force remove"
         if container.state == "paused":
-            way_out = " and must be unpaused first"
-        raise Conflict(f'cannot remove container "{container.name}": container is {container.state}{way_out}')
+            hint = " and must be unpaused first"
+        raise Conflict(f'cannot remove container "{container.name}": container is {container.state}{hint}')
     if container.service is None and container.running:
         await signal(client, container, "SIGKILL")
         return done(204)
-    service = by_hand(
+    service = standalone_service(
         container,
         "use `docker service rm` to remove the service; the records of stopped tasks are removed automatically",
     )

@@ -52,11 +52,11 @@ async def _in_parts(
 ) -> AsyncIterator[Sequence[Container]]:
     """Yield the containers of each page of tasks. Standalone containers come with the last page, since their tasks may
     span several."""
-    by_hand = {each.id for each in services if each.spec.standalone}
+    standalone = {each.id for each in services if each.spec.standalone}
     runs: list[Task] = []
     while page.next:
-        runs += (task for task in page.tasks if task.service_id in by_hand)
-        yield containers((), (task for task in page.tasks if task.service_id not in by_hand))
+        runs += (task for task in page.tasks if task.service_id in standalone)
+        yield containers((), (task for task in page.tasks if task.service_id not in standalone))
         page = await client.page("task", (), page.next)
     yield containers(services, (*runs, *page.tasks))
 

@@ -78,11 +78,13 @@ class Container:
 
     @property
     def state(self) -> State:
-        return container_state.state(self.task, by_hand=self.service is not None, again=self.again)
+        return container_state.state(self.task, standalone=self.service is not None, again=self.again)
 
     def described(self, now: float) -> str:
         """Return the status text, such as `Up 3 hours`."""
-        return container_state.described(self.task, now, by_hand=self.service is not None, again=self.again)
+        return container_state.described(
+            self.task, now, standalone=self.service is not None, again=self.again
+        )
 
     @property
     def again(self) -> bool:
@@ -183,7 +185,7 @@ def summary(
     return {
         "Id": container.id,
         "Names": [f"/{container.name}"],
-        "Image": _image_as_said(container),
+        "Image": _image_without_digest(container),
         "ImageID": image_id(container, image),
         "Command": human.command([*entrypoint, *command]),
         "Created": int(container.created),
@@ -197,7 +199,7 @@ def summary(
     }
 
 
-def _image_as_said(container: Container) -> str:
+def _image_without_digest(container: Container) -> str:
     """Return the image name without the digest that the managers pin a service's image to."""
     name = container.spec.container.image
     return name if container.service is not None else human.image(name)
@@ -351,7 +353,7 @@ def inspect(container: Container, networks: Mapping[str, Network], image: Json) 
     words = [*entrypoint, *command] or [""]
     attached = endpoints(container, networks)
     published = _wanted_ports(container)
-    config = host_config.config(spec, own, _image_as_said(container))
+    config = host_config.config(spec, own, _image_without_digest(container))
     shown = {
         "Id": container.id,
         "Created": rfc3339(container.created),

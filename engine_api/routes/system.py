@@ -80,9 +80,9 @@ async def info(call: Call) -> web.Response:
 async def _containers(call: Call, found: InfoResponse) -> Mapping[str, int]:
     """Return the container counts. The managers count tasks, but a standalone container counts once however often it
     has run."""
-    by_hand = [("service", each.id) for each in await call.client.services() if each.spec.standalone]
-    runs = await call.client.tasks(by_hand) if by_hand else ()
-    count = found.tasks - len(runs) + len(by_hand)
+    standalone = [("service", each.id) for each in await call.client.services() if each.spec.standalone]
+    runs = await call.client.tasks(standalone) if standalone else ()
+    count = found.tasks - len(runs) + len(standalone)
     return {"Containers": count, "ContainersStopped": max(0, count - found.tasks_running)}
 
 

@@ -260,7 +260,7 @@ class Allocator:
             virtual_ips=tuple(
                 vip
                 for vip in endpoint.virtual_ips
-                if service.pending_delete or _still_good(work, vip, wanted.get(vip.network_id))
+                if service.pending_delete or _vip_is_valid(work, vip, wanted.get(vip.network_id))
             ),
         )
         if kept != endpoint:
@@ -540,7 +540,7 @@ def _pop_kept(kept: list[PortConfig], wish: PortConfig) -> PortConfig | None:
     return None
 
 
-def _still_good(work: _Round, vip: VirtualIP, network: Network | None) -> bool:
+def _vip_is_valid(work: _Round, vip: VirtualIP, network: Network | None) -> bool:
     if network is None:
         return False
     number = to_int(vip.addr)

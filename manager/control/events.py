@@ -93,11 +93,11 @@ class Events:
         def passed(*entries: Commit) -> Callable[[View], list[EventMessage]]:
             def select(view: View) -> list[EventMessage]:
                 access = access_of(view, peer, self._clock.now())
-                told: list[EventMessage] = []
+                reported: list[EventMessage] = []
                 for entry in entries:
-                    told += matching(entry, kinds, filters, view, access, request.brief)
-                    told += of_people(entry) if people and access.everything else ()
-                return told
+                    reported += matching(entry, kinds, filters, view, access, request.brief)
+                    reported += user_events(entry) if people and access.everything else ()
+                return reported
 
             return select
 
@@ -205,7 +205,7 @@ def _only_users_changed(changed: Changed) -> bool:
     return replace(after, users=before.users, meta=before.meta) == before
 
 
-def of_people(entry: Commit) -> list[EventMessage]:
+def user_events(entry: Commit) -> list[EventMessage]:
     """Return a commit's user events. Signing in is not an event."""
     revision, time, changes = entry
     events: list[EventMessage] = []
@@ -222,8 +222,8 @@ def of_people(entry: Commit) -> list[EventMessage]:
             if old == new or user is None:
                 continue
             action = "create" if old is None else "remove" if new is None else "update"
-            told = event_of(changed, revision, time)
-            events.append(replace(told, action=action, kind="user", id=user.id, name=name))
+            reported = event_of(changed, revision, time)
+            events.append(replace(reported, action=action, kind="user", id=user.id, name=name))
     return events
 
 

@@ -54,7 +54,7 @@ class Images:
         if resolve == "never":
             return [_with_platforms(spec, services.get(spec.name), ()) for spec in specs], []
         specs = [with_login(spec, services.get(spec.name)) for spec in specs]
-        former = {spec.name: _former_pin(spec, services.get(spec.name)) for spec in specs}
+        former = {spec.name: _previous_pin(spec, services.get(spec.name)) for spec in specs}
         wanted = {_key(spec) for spec in specs if _must_pin(spec, resolve, former[spec.name])}
         explicit = {_key(spec) for spec in specs if _has_new_digest(spec, services.get(spec.name))}
         answers = await self._resolve_all(sorted(wanted | explicit))
@@ -198,7 +198,7 @@ def _must_pin(spec: ServiceSpec, resolve: str, former: str) -> bool:
     return bool(image) and "@" not in image and (resolve != "changed" or not former)
 
 
-def _former_pin(spec: ServiceSpec, service: Service | None) -> str:
+def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
     """Return the service's pinned image if the spec has the same image name, otherwise ""."""
     image = spec.task.container.image
     current = service.spec.task.container.image if service is not None else ""

@@ -229,8 +229,8 @@ class Control:
 
         def found(view: View) -> ObjectBox:
             obj = query.find(view, kind, request.ref, self._access(view, peer).sees)
-            by_hand = request.last_run and isinstance(obj, Service) and obj.spec.standalone
-            run = last_made(view.tasks_of_service(obj.id)) if by_hand else None
+            standalone = request.last_run and isinstance(obj, Service) and obj.spec.standalone
+            run = last_made(view.tasks_of_service(obj.id)) if standalone else None
             return box(obj) if run is None else replace(box(obj), task=box(run).task)
 
         return await self._controller.read_latest(found)

@@ -13,7 +13,7 @@ from manager.control.desired import StillThere, changed_service, check_free, new
 from manager.control.removal import users_of
 from manager.control.retry import retry_failed
 from manager.control.sockets import notes_on_sockets
-from manager.control.volumes import declared_anew, notes_on_protection, notes_on_volumes
+from manager.control.volumes import notes_on_protection, notes_on_volumes, with_new_spec
 from manager.orchestrator.config_gc import base_name, versions
 from manager.planner import Transaction
 from manager.state import View
@@ -175,7 +175,7 @@ class Builder:
     def _change_volume(tx: Transaction, found: Volume, spec: VolumeSpec) -> DeployAction:
         """Update a volume and the per-slot volumes derived from it."""
         validate.volume(spec)
-        tx.put(declared_anew(found, spec))
+        tx.put(with_new_spec(found, spec))
         for volume in tx.view.volumes():
             if volume.spec.labels.get(SLOT_OF_LABEL) == spec.name:
                 own = replace(spec, name=volume.spec.name, labels=volume.spec.labels, per_node=None)

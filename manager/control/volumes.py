@@ -160,7 +160,7 @@ def forget_copies(tx: Transaction, volume: Volume) -> None:
             tx.put(replace(node, description=replace(said, volumes=kept)))
 
 
-def declared_anew(volume: Volume, spec: VolumeSpec) -> Volume:
+def with_new_spec(volume: Volume, spec: VolumeSpec) -> Volume:
     """Return the volume with its new spec. Its data stays in place; a volume that becomes per-node loses its home
     node."""
     if volume.spec.per_node == spec.per_node:

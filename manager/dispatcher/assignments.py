@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from manager.dispatcher.members import ingress_network, serves_ingress
 from manager.dispatcher.tables import IngressTable, Tables
-from manager.dispatcher.task_dependencies import Needs, needs_of, told
+from manager.dispatcher.task_dependencies import Needs, is_dispatched, needs_of
 from manager.state import Changed, View
 from pyswarm.objects import (
     Assignments,
@@ -39,7 +39,7 @@ _Stored = TypeVar("_Stored", Secret, Config, Volume)
 
 
 @dataclass(slots=True)
-class _Told:
+class _NodeState:
     """The assignments that a node has been sent."""
 
     tasks: dict[str, Task]
@@ -53,25 +53,27 @@ class _Told:
 def assignments_for(view: View, node_id: str) -> Assignments:
     """Return the node's complete set of assignments."""
     tables = Tables(view)
-    return _complete(_look(view, node_id, tables), tables)
+    return _complete(_node_state(view, node_id, tables), tables)
 
 
-def _look(view: View, node_id: str, tables: Tables) -> _Told:
+def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
     tasks = _tasks_of(view, node_id)
     needs = needs_of(view, tasks.values())
     ingress = tables.ingress.number if serves_ingress(view, view.get(Node, node_id)) else None
     if ingress is not None and tables.ingress:
         needs.networks[tables.ingress.network_id] = None
     found = {id: table for id in sorted(needs.networks) if (table := tables.network(view, id)) is not None}
-    return _Told(tasks, needs, {id: table.number for id, table in found.items()}, ingress)
+    return _NodeState(tasks, needs, {id: table.number for id, table in found.items()}, ingress)
 
 
 def _tasks_of(view: View, node_id: str) -> dict[str, Task]:
-    tasks = sorted((task for task in view.tasks_of_node(node_id) if told(task)), key=lambda task: task.id)
+    tasks = sorted(
+        (task for task in view.tasks_of_node(node_id) if is_dispatched(task)), key=lambda task: task.id
+    )
     return {task.id: task for task in tasks}
 
 
-def _complete(now: _Told, tables: Tables) -> Assignments:
+def _complete(now: _NodeState, tables: Tables) -> Assignments:
     return Assignments(
         complete=True,
         tasks=tuple(now.tasks.values()),
@@ -83,7 +85,7 @@ def _complete(now: _Told, tables: Tables) -> Assignments:
     )
 
 
-def _delta(before: _Told, now: _Told, tables: Tables) -> Assignments | None:
+def _delta(before: _NodeState, now: _NodeState, tables: Tables) -> Assignments | None:
     """Return the delta for a node that has `before`, or None if nothing has changed."""
     whole, changes = _table_changes(before.networks, now.networks, tables)
     ingress, ingress_changes = _ingress_changes(before.ingress, now.ingress, tables.ingress)
@@ -170,7 +172,7 @@ def _same_for_node(one: Task, other: Task) -> bool:
     """Return whether neither the task nor its dependencies have changed for its node."""
     return (
         one.node_id == other.node_id
-        and told(one) == told(other)
+        and is_dispatched(one) == is_dispatched(other)
         and holds_resources(one) == holds_resources(other)
         and same_for_agent(one, other)
     )
@@ -183,7 +185,7 @@ class Tracker:
     delta for all changes since its last call. A node is tracked from `open` to `close`."""
 
     def __init__(self) -> None:
-        self._told: dict[str, _Told] = {}
+        self._sent: dict[str, _NodeState] = {}
         self._view: View | None = None
         self._tables: Tables | None = None
         self._followers: dict[str, dict[str, None]] = {}
@@ -206,7 +208,7 @@ class Tracker:
         self.close(node_id)
         # The tables may already include changes that were not collected yet. The node gets them again, which is
         # harmless.
-        now = self._told[node_id] = _look(view, node_id, tables)
+        now = self._sent[node_id] = _node_state(view, node_id, tables)
         self._follow(node_id, (), now.networks)
         return _complete(now, tables)
 
@@ -230,7 +232,7 @@ class Tracker:
 
     def close(self, node_id: str) -> None:
         """Stop tracking a node that has disconnected."""
-        known = self._told.pop(node_id, None)
+        known = self._sent.pop(node_id, None)
         if known is not None:
             self._follow(node_id, known.networks, ())
 
@@ -309,13 +311,13 @@ class Tracker:
         self._update_ingress(view, tables)
         nodes = dict(self._nodes)
         if self._needed:
-            nodes.update((id, None) for id, known in self._told.items() if self._uses_changed(known))
+            nodes.update((id, None) for id, known in self._sent.items() if self._uses_changed(known))
         if self._all_nodes or had_ports != bool(tables.ingress):
-            nodes.update(dict.fromkeys(self._told))
+            nodes.update(dict.fromkeys(self._sent))
         deltas = self._whole(view, nodes)
         others = dict.fromkeys(id for network in renewed for id in self._followers.get(network, ()))
         if tables.ingress.number != former:
-            others.update((id, None) for id, known in self._told.items() if known.ingress is not None)
+            others.update((id, None) for id, known in self._sent.items() if known.ingress is not None)
         for node_id in sorted(id for id in others if id not in nodes):
             deltas[node_id] = self._tables_only(node_id, renewed, tables)
         self._forget_changes()
@@ -329,7 +331,7 @@ class Tracker:
         if self._moved_nodes and tables.ingress.network_id:
             self._networks[tables.ingress.network_id] = None
 
-    def _uses_changed(self, known: _Told) -> bool:
+    def _uses_changed(self, known: _NodeState) -> bool:
         needs = known.needs
         return any(id in needs.secrets or id in needs.configs or id in needs.volumes for id in self._needed)
 
@@ -363,10 +365,10 @@ class Tracker:
         assert self._tables is not None
         deltas: dict[str, Assignments] = {}
         for node_id in sorted(nodes):
-            before = self._told.get(node_id)
+            before = self._sent.get(node_id)
             if before is None:
                 continue
-            now = self._told[node_id] = _look(view, node_id, self._tables)
+            now = self._sent[node_id] = _node_state(view, node_id, self._tables)
             self._follow(node_id, before.networks, now.networks)
             delta = _delta(before, now, self._tables)
             if delta is not None:
@@ -375,7 +377,7 @@ class Tracker:
 
     def _tables_only(self, node_id: str, renewed: Iterable[str], tables: Tables) -> Assignments:
         """Return a delta with only the changed tables, for a node whose tasks and their dependencies are unchanged."""
-        known = self._told[node_id]
+        known = self._sent[node_id]
         mine = [id for id in renewed if id in known.networks]
         gone = tuple(id for id in mine if id not in tables.networks)
         stay = [id for id in mine if id in tables.networks]

@@ -53,14 +53,14 @@ class ConnectionDraining:
             senders = {node_id for node_id, changed in tables.items() if _concerns(changed, task)} | absent
             self._draining[task.id] = _Drain(task.node_id, self._number, senders - {task.node_id})
         asked = {node_id for task in leaving for node_id in self._draining[task.id].waiting}
-        told = {
+        notices = {
             node_id: replace(delta, acknowledge=self._number) if node_id in asked else delta
             for node_id, delta in deltas.items()
         }
         for node_id, released in self._released().items():
-            if node_id in told:
-                told[node_id] = replace(told[node_id], released=released)
-        return told
+            if node_id in notices:
+                notices[node_id] = replace(notices[node_id], released=released)
+        return notices
 
     def applied(self, node_id: str, number: int) -> Mapping[str, tuple[str, ...]]:
         """Record that the node has applied the tables of `number`. Returns the tasks that no longer get traffic, by

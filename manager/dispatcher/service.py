@@ -267,7 +267,7 @@ class Dispatcher:
             # Add one period: heartbeats sent during the stall are still unread, and this check came when they were due.
             self._forgive(late + self._spec().heartbeat_period if late > OVERSLEPT else 0.0)
             silent = self._silent(now)
-            await self._declare(silent, await self._answer_still(silent))
+            await self._declare(silent, await self._still_reachable(silent))
 
     def _until_overdue(self, now: float) -> float:
         period, grace = self._rhythm()
@@ -304,7 +304,7 @@ class Dispatcher:
     def _overdue(self, session: Session, now: float) -> bool:
         return now > _deadline(session, *self._rhythm())
 
-    async def _answer_still(self, silent: Sequence[str]) -> Collection[str]:
+    async def _still_reachable(self, silent: Sequence[str]) -> Collection[str]:
         """Return those of the silent nodes whose machines still answer, and give them more time."""
         if self._answering is None or not silent:
             return ()
@@ -402,9 +402,9 @@ class Dispatcher:
                 self.stats.pop(changed.before.id, None)
                 self.figures.forget(changed.before.id)
         if managers:
-            self._tell_all()
+            self._notify_agents()
 
-    def _tell_all(self) -> None:
+    def _notify_agents(self) -> None:
         """Send every agent the current list of managers, for failover, and the root certificates to trust."""
         for session in self._sessions.values():
             node = self._controller.state.view.get(Node, session.node_id)
@@ -417,7 +417,7 @@ class Dispatcher:
             return
         if not isinstance(changed.after, Node):
             self._drop(changed.obj.id)
-        elif isinstance(changed.before, Node) and _tells(changed.before, changed.after):
+        elif isinstance(changed.before, Node) and _concerns_agent(changed.before, changed.after):
             session.messages.put_nowait(self._session_message(session, changed.after))
 
     def _deliver(self, changes: Sequence[Changed]) -> None:
@@ -503,7 +503,7 @@ def _deadline(session: Session, period: float, grace: float) -> float:
     return last if session.cut else min(max(due, session.answered + period), last)
 
 
-def _tells(before: Node, after: Node) -> bool:
+def _concerns_agent(before: Node, after: Node) -> bool:
     """Return whether the node's agent must be notified of this change to its record."""
     former, now = before.manager_status, after.manager_status
     wanted = before.certificate_wanted != after.certificate_wanted

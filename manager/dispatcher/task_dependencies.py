@@ -20,7 +20,7 @@ from pyswarm.specs import FileReference
 from pyswarm.status.tasks import holds_resources
 
 
-def told(task: Task) -> bool:
+def is_dispatched(task: Task) -> bool:
     """Return whether the task is sent to its node, which it is from ASSIGNED until its record is deleted."""
     return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
 

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from manager.orchestrator.slots import ServiceContext, Slot, create, group, release
-from manager.orchestrator.volume_migration import begun, refuges, taken_by
+from manager.orchestrator.volume_migration import begun, eligible_targets, taken_by
 from manager.scheduler.filters import reason_against, request_of, same_for_placement
 from manager.scheduler.place import branches_of, removal_order
 from manager.scheduler.usage import Usage
@@ -207,6 +207,6 @@ def _fits(view: View, task: Task, node: Node) -> bool:
     if task.slot_volumes and (home := view.get(Node, task.node_id)) is not None:
         volumes = taken_by(view, task)
         free = volumes and not any(volume.move is not None or volume.trouble for volume in volumes)
-        return bool(free) and any(each.id == node.id for each in refuges(view, volumes, home))
+        return bool(free) and any(each.id == node.id for each in eligible_targets(view, volumes, home))
     request = request_of(replace(task, node_id=""), view)
     return not reason_against(request, node, Usage.of(view.tasks_of_node(node.id)))

@@ -87,8 +87,8 @@ def _reconcile_slot(view: View, service_id: str, key: str, plan: Plan, now: floa
     elif slot is not None:
         settle(context, slot)
     if slot is not None and not updating(service):
-        told = slot.live or slot.tasks[-1:]
-        if any(not context.clean(task) for task in told):
+        relevant = slot.live or slot.tasks[-1:]
+        if any(not context.clean(task) for task in relevant):
             # An update skipped this slot, for example while its node was down
             context.wake_at(context.service_key, now)
     context.write_to(plan)

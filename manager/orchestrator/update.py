@@ -442,7 +442,7 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
     """
     room, made = CapacityCheck(context), False
     for slot in slots:
-        heir = _waits_beside(context, slot)
+        heir = _unplaced_successor(context, slot)
         old = [t for t in slot.live if running(t)]
         if heir is None or not old:
             continue
@@ -460,7 +460,7 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
     return made
 
 
-def _waits_beside(context: ServiceContext, slot: Slot) -> Task | None:
+def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
     """Return the slot's successor if no node has room for it, unless the current spec has already failed here."""
     for task in slot.live:
         if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):

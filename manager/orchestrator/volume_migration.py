@@ -68,7 +68,7 @@ class VolumeMoves:
             volumes = [v for v in view.volumes() if v.move is not None and v.move.group == key[1]]
             if not volumes:
                 continue
-            if failure := _hopeless(view, volumes, plan, key, now):
+            if failure := _abandon_reason(view, volumes, plan, key, now):
                 for volume in volumes:
                     plan.put(_given_up(view, volume, failure, now))
             else:
@@ -121,7 +121,7 @@ def users(view: View, name: str, node_id: str) -> Sequence[Task]:
     ]
 
 
-def _hopeless(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> Reason | None:
+def _abandon_reason(view: View, volumes: Sequence[Volume], plan: Plan, key: Key, now: float) -> Reason | None:
     """Return why the move is abandoned; None while it continues."""
     for volume in volumes:
         assert volume.move is not None, "it moves"
@@ -225,7 +225,7 @@ def taken_along(plan: Plan, view: View, node: Node, tasks: Iterable[Task], now: 
         if not any(moving) and volumes[0].id not in begun_now:
             group = together(view, volumes[0])
             held = any(v.move is not None or (v.trouble and v.stranded) for v in group)
-            to = "" if held else _refuge(view, group, node)
+            to = "" if held else _drain_target(view, group, node)
             for volume in group:
                 begun_now[volume.id] = bool(to)
                 if to:
@@ -246,15 +246,15 @@ def _copying(volume: Volume) -> bool:
     return volume.move is not None and volume.move.phase in ("copying", "copied")
 
 
-def _refuge(view: View, volumes: Sequence[Volume], home: Node) -> str:
+def _drain_target(view: View, volumes: Sequence[Volume], home: Node) -> str:
     """Return the node that a drained node's volumes move to, or "" if none can take them. A node with a replica is
     preferred, because it needs only the changes."""
-    able = [node.id for node in refuges(view, volumes, home)]
+    able = [node.id for node in eligible_targets(view, volumes, home)]
     copies = {copy.node_id for volume in volumes for copy in volume.copies}
     return next((id for id in able if id in copies), able[0] if able else "")
 
 
-def refuges(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
+def eligible_targets(view: View, volumes: Sequence[Volume], home: Node) -> Iterable[Node]:
     """Return the nodes that can run every task that uses one of the volumes, those with the fewest tasks first."""
     nodes = sorted(
         (n for n in view.nodes() if n.id != home.id), key=lambda n: (len(view.tasks_of_node(n.id)), n.id)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from manager.orchestrator.config_gc import versions
-from manager.orchestrator.volume_migration import refuges, users
+from manager.orchestrator.volume_migration import eligible_targets, users
 from manager.scheduler.filters import node_reason
 from manager.scheduler.usage import volumes_of
 from manager.state import Changed, Key, Plan, View
@@ -273,7 +273,7 @@ def _replica_nodes(view: View, group: Sequence[Volume]) -> Sequence[str] | None:
         return None
     able = [
         node.id
-        for node in refuges(view, consistency_group(view, group[0]), home)
+        for node in eligible_targets(view, consistency_group(view, group[0]), home)
         if not any(_in_use(view, volume, node) for volume in group)
     ]
     able.sort(key=lambda node_id: -sum(copy_on(volume, node_id) is not None for volume in group))

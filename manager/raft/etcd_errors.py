@@ -57,7 +57,7 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
     if "could not retrieve cluster information" in text:
         return PeersSilent("etcd cannot join: the other managers do not answer on their etcd peer port")
     lines = text.splitlines()
-    if not lines and (why := disk_trouble(directory)):
+    if not lines and (why := disk_error(directory)):
         return Unavailable(f"etcd cannot run: {why}")
     first = next((i for i, line in enumerate(lines) if _TROUBLE.search(line)), None)
     trouble = "\n".join(lines[first:]) if first is not None else ""
@@ -70,7 +70,7 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
     return Unavailable(f"etcd stopped ({said})")
 
 
-def disk_trouble(directory: Path) -> str:
+def disk_error(directory: Path) -> str:
     """Return why nothing can be written to the directory, not even etcd's log, or "" if it is writable."""
     try:
         disk = os.statvfs(directory)

@@ -167,14 +167,14 @@ async def _retry_while_unavailable(
     """Retry a call while the others are unavailable, reporting each distinct reason once."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout
-    told: set[str] = set()
+    logged: set[str] = set()
     while True:
         try:
             return await call()
         except Unavailable as error:
             if loop.time() > deadline:
                 raise
-            if str(error) not in told:
-                told.add(str(error))
+            if str(error) not in logged:
+                logged.add(str(error))
                 progress(str(error))
         await asyncio.sleep(_RETRY)

@@ -213,7 +213,7 @@ class Membership:
 
     # ------------------------------------------------------------------------------------------ upkeep
 
-    async def keep_room(self, own: str, period: float = ROOM_CHECK) -> None:
+    async def keep_store_under_quota(self, own: str, period: float = ROOM_CHECK) -> None:
         """Run forever, freeing space whenever the store reaches its quota and rejects writes. Every manager runs this,
         but only the one whose member (`own`, host:port) is the Raft leader acts."""
         while True:

@@ -79,7 +79,7 @@ class RoleManager:
         self._clock = clock
         self._own = own
         self._alone = alone
-        self._told: bool | None = False
+        self._reported_alone: bool | None = False
         """The last value passed to `alone`, or None if that call may have failed."""
         self._period = period
         self._joiners: dict[str, Joiner] = {}
@@ -88,7 +88,7 @@ class RoleManager:
         """When each learner was first seen (monotonic)."""
         self._why = ""
         """What the group's next change is waiting for."""
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._looked = asyncio.Event()
         """Set, and then replaced, after each check of the group."""
 
@@ -108,7 +108,7 @@ class RoleManager:
         if not request.member_id:
             check_group(await self._name(peer.node_id), request.etcd_version, versions(await self._nodes()))
         self._joiners[joiner.node_id] = joiner
-        self._news.set()
+        self._wakeup.set()
         try:
             async with asyncio.timeout(_PATIENCE):
                 while (answer := await self._place(joiner)) is None:
@@ -147,11 +147,11 @@ class RoleManager:
 
     def noticed(self) -> None:
         """Check the group immediately, because a node's role may have changed."""
-        self._news.set()
+        self._wakeup.set()
 
     async def run(self) -> None:
         while True:
-            self._news.clear()
+            self._wakeup.clear()
             pause = self._period
             try:
                 pause = await self._tend(await self._nodes())
@@ -160,7 +160,7 @@ class RoleManager:
             finally:
                 looked, self._looked = self._looked, asyncio.Event()
                 looked.set()
-            await within(pause, self._news.wait())
+            await within(pause, self._wakeup.wait())
 
     async def _tend(self, records: Sequence[Node]) -> float:
         """Check the group and make at most one change. Returns the seconds until the next check."""
@@ -179,14 +179,14 @@ class RoleManager:
             return min(self._period, _RETRY)
         if changed or len(members) != 1 or not members[0].reachable:
             return self._period
-        await self._tell(alone=True)
+        await self._report_alone(alone=True)
         return LONE_PERIOD
 
-    async def _tell(self, *, alone: bool) -> None:
-        if alone != self._told:
-            self._told = None
+    async def _report_alone(self, *, alone: bool) -> None:
+        if alone != self._reported_alone:
+            self._reported_alone = None
             await self._alone(alone)
-            self._told = alone
+            self._reported_alone = alone
 
     def _step(self, records: Sequence[Node], members: Sequence[MemberState]) -> Step | None:
         now = self._clock.monotonic()
@@ -199,7 +199,7 @@ class RoleManager:
         try:
             match step:
                 case Add(joiner):
-                    await self._tell(alone=False)
+                    await self._report_alone(alone=False)
                     await self._membership.add(joiner.node_id, joiner.peer_url)
                     log.info("node %s is joining the managers", joiner.node_id)
                 case Promote(member):

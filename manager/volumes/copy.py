@@ -61,7 +61,7 @@ def kept_volume(id: str, volume: Volume, name: str, node_id: str) -> Volume:
     )
 
 
-def still_of(spec: VolumeSpec) -> Still:
+def freeze_hooks_of(spec: VolumeSpec) -> Still:
     return {"before": spec.before, "after": spec.after}
 
 
@@ -82,7 +82,7 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
         to=backup.to,
         secret=text,
         keep=dict(backup.keep),
-        still=still_of(volume.spec),
+        still=freeze_hooks_of(volume.spec),
     )
 
 
@@ -144,7 +144,7 @@ class Copy:
 
     async def finish(self, number: str, since: str, spec: VolumeSpec) -> str:
         """Send a final pass from a snapshot of the volume in use. Its containers are frozen for the snapshot."""
-        await self._bring(number, since, still_of(spec))
+        await self._bring(number, since, freeze_hooks_of(spec))
         return await self._checked(number)
 
     async def send_staged(self, number: str, since: str) -> str:

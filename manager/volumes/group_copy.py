@@ -9,7 +9,15 @@ from dataclasses import dataclass
 from manager.dispatcher.broker import LogBroker
 from manager.orchestrator.volume_replication import Due, copy_on
 from manager.state import View
-from manager.volumes.copy import ask_node, converse, copy_between, first_data, is_current, result_of, still_of
+from manager.volumes.copy import (
+    ask_node,
+    converse,
+    copy_between,
+    first_data,
+    freeze_hooks_of,
+    is_current,
+    result_of,
+)
 from pyswarm.api import AnswerInput, NodeCommand
 from pyswarm.api.node_commands import SettleVolumes, SnapshotVolumes
 from pyswarm.clock import Clock, IdSource
@@ -79,7 +87,7 @@ class GroupCopy:
             for name, copy in self._copies.items():
                 await copy.finish(number, known[name], self._volumes[name].spec)
             return 0.0
-        hooks = {name: still_of(volume.spec) for name, volume in self._volumes.items()}
+        hooks = {name: freeze_hooks_of(volume.spec) for name, volume in self._volumes.items()}
         asked = SnapshotVolumes(number=number, since=known, hooks=hooks, blocks=self._target_is_current)
         async with converse(self._broker, self._source, asked, eof=False) as snapshot:
             freeze = float(await first_data(snapshot))

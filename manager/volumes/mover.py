@@ -52,18 +52,18 @@ class VolumeMover(VolumeWork):
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as group:
             stack.push_async_callback(self._clearing.end)
             while True:
-                self._news.clear()
+                self._wakeup.clear()
                 for volume in await self._controller.read(to_copy):
                     if volume.id not in self._working:
                         self._start(group, [volume], self._carry_on(volume))
-                await self._news.wait()
+                await self._wakeup.wait()
 
     def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
         del revision
         for change in changes:
             before, after = change.of(Volume)
             if isinstance(change.obj, Volume):
-                self._news.set()
+                self._wakeup.set()
             target = after.move.to if after is not None and after.move is not None else ""
             if before is not None and before.move is not None and before.move.to != target:
                 if before.move.phase == "copying" and (work := self._working.get(before.id)) is not None:

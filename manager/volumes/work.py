@@ -35,7 +35,7 @@ class VolumeWork:
     _locks: Locks
     _unseal: Callable[[bytes], bytes]
     _turns: asyncio.Semaphore = field(init=False, default_factory=lambda: asyncio.Semaphore(AT_ONCE))
-    _news: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _wakeup: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _working: dict[str, asyncio.Task[None]] = field(
         init=False, default_factory=dict[str, "asyncio.Task[None]"]
     )
@@ -48,7 +48,7 @@ class VolumeWork:
         def ended(_: object) -> None:
             for volume in volumes:
                 del self._working[volume.id]
-            self._news.set()
+            self._wakeup.set()
 
         task = group.create_task(work)
         self._working.update((volume.id, task) for volume in volumes)
@@ -75,9 +75,9 @@ class ScheduledWork(VolumeWork, ABC):
         self._controller.observe(self._observe)
         async with asyncio.TaskGroup() as group:
             while True:
-                self._news.clear()
+                self._wakeup.clear()
                 seconds = await self._start_due(group)
-                await within(min(POLL, max(seconds, 0.1)), self._news.wait())
+                await within(min(POLL, max(seconds, 0.1)), self._wakeup.wait())
 
     @abstractmethod
     async def _start_due(self, group: asyncio.TaskGroup) -> float:
@@ -87,9 +87,9 @@ class ScheduledWork(VolumeWork, ABC):
         del revision
         for change in changes:
             if isinstance(change.obj, Node) and _ready(change.after) != _ready(change.before):
-                self._news.set()
+                self._wakeup.set()
             if isinstance(change.obj, Volume):
-                self._news.set()
+                self._wakeup.set()
                 before, after = change.of(Volume)
                 leaves = after is None or after.move is not None or (before or after).node_id != after.node_id
                 if leaves and (work := self._working.get(change.obj.id)) is not None:

@@ -32,8 +32,8 @@ class ContainerCommands:
         self._files = files
         self._containers = containers
         self._signal = kill
-        self._start_anew = restart
-        self._say_how_to_stop = stopping
+        self._restart_task = restart
+        self._set_stop_options = stopping
 
     def handlers(self) -> Handlers:
         return {
@@ -66,11 +66,11 @@ class ContainerCommands:
         return {}
 
     async def _restart(self, asked: ask.Restart, exchange: Exchange) -> ask.Nothing:
-        await self._start_anew(asked.task, Stopping(signal=asked.signal, grace=asked.timeout))
+        await self._restart_task(asked.task, Stopping(signal=asked.signal, grace=asked.timeout))
         return {}
 
     async def _stop_like(self, asked: ask.StopLike, exchange: Exchange) -> ask.Nothing:
-        self._say_how_to_stop(asked.task, Stopping(signal=asked.signal, grace=asked.timeout))
+        self._set_stop_options(asked.task, Stopping(signal=asked.signal, grace=asked.timeout))
         return {}
 
     async def _pause(self, asked: ask.Pause, exchange: Exchange) -> ask.Nothing:

@@ -36,7 +36,7 @@ def renew(paths: Paths, tasks: Iterable[Task]) -> None:
         for mount in mounted(task):
             try:
                 if not _same(own, task.status.pid, mount.target):
-                    mounts.bind_anew(own, task.status.pid, mount.target, read_only=mount.read_only)
+                    mounts.rebind(own, task.status.pid, mount.target, read_only=mount.read_only)
                     log.info("%s now has the restarted manager's socket", task.name)
             except OSError as error:
                 log.warning("cannot give %s the restarted manager's socket: %s", task.name, error)

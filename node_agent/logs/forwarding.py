@@ -52,15 +52,15 @@ class Forwarder:
             del self._work[task_id]
 
     async def _forward(self, task: Task) -> None:
-        told = False
+        logged = False
         while True:
             try:
                 await self._send(task)
                 return
             except (OSError, PyswarmError) as error:
-                if not told:
+                if not logged:
                     log.warning("cannot forward the log of %s to its server: %s", task.name, error)
-                told = True
+                logged = True
                 await asyncio.sleep(RETRY)
                 if not self._paths.log(task.id).exists():
                     return

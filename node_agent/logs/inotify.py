@@ -89,12 +89,12 @@ class Inotify:
 
     def _dispatch(self, watch: int, mask: int, name: str) -> None:
         if mask & _OVERFLOW:
-            told = [one for some in self._subscriptions.values() for one in some]
+            affected = [one for some in self._subscriptions.values() for one in some]
         elif mask & _IGNORED:
-            told = self._subscriptions.pop(watch, [])
+            affected = self._subscriptions.pop(watch, [])
         else:
-            told = self._subscriptions.get(watch, [])
-        for subscription in list(told):
+            affected = self._subscriptions.get(watch, [])
+        for subscription in list(affected):
             subscription.changed("" if mask & (_OVERFLOW | _IGNORED) else name)
 
 

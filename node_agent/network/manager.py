@@ -25,7 +25,7 @@ from node_agent.network.plan import (
     service_names,
 )
 from node_agent.network.plan.managers import ManagerPorts, keep_from
-from node_agent.network.port_claims import PortClaims, taken_words
+from node_agent.network.port_claims import PortClaims, port_in_use_message
 from node_agent.network.probe import Answers, Peer, probe
 from node_agent.network.relay import Relay
 from pyswarm.concurrency import Background
@@ -87,7 +87,7 @@ class NetworkManager:
         """The nodes that encrypted networks cannot reach, kept so that the warning is logged once."""
         self.wireguard_key = ""
         """This node's WireGuard public key, which it reports to the managers. "" if WireGuard is not installed."""
-        self._told: frozenset[str] = frozenset()
+        self._assigned: frozenset[str] = frozenset()
         """The networks of the last `apply`. Others are kept only while a task is still attached."""
         self._attaching: dict[str, asyncio.Future[tuple[dns.Sockets, Sequence[BindMount]]]] = {}
         """Attachments in progress in a thread. They continue even if their caller is cancelled."""
@@ -198,7 +198,7 @@ class NetworkManager:
         it."""
         ingress_changed = ingress != self._ingress
         self._ingress = ingress
-        self._told = frozenset(networks)
+        self._assigned = frozenset(networks)
         self._drop_unused()
         for network_id, table in sorted(networks.items()):
             known = self._tables.get(network_id)
@@ -241,7 +241,7 @@ class NetworkManager:
         """Drop the networks that are no longer assigned and have no local task attached. Returns whether there were
         any."""
         in_use = {network for client in self._dns.clients() for network in client.networks}
-        unused = [key for key in sorted(self._tables) if key not in self._told and key not in in_use]
+        unused = [key for key in sorted(self._tables) if key not in self._assigned and key not in in_use]
         for network_id in unused:
             for mapping in (self._tables, self._plans, self._zones, self._gone):
                 mapping.pop(network_id, None)
@@ -360,7 +360,7 @@ class NetworkManager:
         """Read the kernel's state, correct drift (links, entries, rules), and return what was corrected. This runs
         automatically every `repair_interval` and takes about 10 ms."""
         async with self._changing:
-            if self._told and not self._adopted:
+            if self._assigned and not self._adopted:
                 await self._adopt(self._tasks)
             self._broken.clear()
             fixed = await asyncio.to_thread(self._fabric.repair, self._plugs())
@@ -568,7 +568,7 @@ class NetworkManager:
         await self._claim_freed()
         for port in taken:
             if self._claims.taken(port):
-                raise Conflict(await asyncio.to_thread(taken_words, port))
+                raise Conflict(await asyncio.to_thread(port_in_use_message, port))
 
 
 def _links(task: Task) -> Mapping[str, str]:

@@ -61,7 +61,7 @@ class PortClaims:
                     item = _bind(port)
                 except OSError as exc:
                     if exc.errno == errno.EADDRINUSE and port_owners.sockets(port):
-                        raise Conflict(taken_words(port)) from exc
+                        raise Conflict(port_in_use_message(port)) from exc
                     raise Conflict(
                         f"port {_text(port)} cannot be opened on this node: {exc.strerror}; {_HINT}"
                     ) from exc
@@ -142,7 +142,7 @@ def _bind(port: PortConfig) -> socket.socket:
     return item
 
 
-def taken_words(port: PortConfig) -> str:
+def port_in_use_message(port: PortConfig) -> str:
     return (
         f"port {_text(port)} of this node is in use by {port_owners.who(port)}: stop that program (`ss "
         "-ltnup` shows it), or publish another port"

@@ -93,7 +93,7 @@ class Relay:
         listening.setblocking(False)
         self._listeners[number] = listening
         self._carrier.add(number, listening, target)
-        self._tell_helper(number, listening, target)
+        self._send_to_helper(number, listening, target)
 
     def _give_up(self, port: Port) -> None:
         protocol, number = port
@@ -102,7 +102,7 @@ class Relay:
             self._datagrams.pop(number).close()
             return
         assert self._carrier is not None, "it has the port"
-        self._tell_helper(number, None)
+        self._send_to_helper(number, None)
         del self._listeners[number]
         self._carrier.drop(number)
 
@@ -125,7 +125,7 @@ class Relay:
                 self._run_helper(), name="proxy IPv6 clients in a helper process"
             )
 
-    def _tell_helper(self, port: int, listening: socket.socket | None, target: Target = ("", 0)) -> None:
+    def _send_to_helper(self, port: int, listening: socket.socket | None, target: Target = ("", 0)) -> None:
         if self.helper is None or self._helping is None:
             return
         try:

@@ -101,7 +101,7 @@ class _ConnectionState:
         self.broken = False
         self._eof_seen = 0
 
-    def one_said_all(self) -> None:
+    def note_eof(self) -> None:
         self._eof_seen += 1
         if self._eof_seen == 2:
             self._end()
@@ -149,7 +149,7 @@ class _End(asyncio.Protocol):
         if self._other is not None:
             with suppress(OSError):  # it has just disconnected
                 self._other.write_eof()
-        self._talk.one_said_all()
+        self._talk.note_eof()
         return True
 
     def pause_writing(self) -> None:

@@ -52,11 +52,11 @@ class Keys:
         """Return the public key to report to the managers."""
         return _public(self._private()[0])
 
-    def in_force(self, told: str) -> str:
-        """Return the private key for `told`, the public key that the other nodes were given. If that is not one of
+    def in_force(self, announced: str) -> str:
+        """Return the private key for `announced`, the public key that the other nodes were given. If that is not one of
         ours, return the newest key, which the managers will receive."""
         keys = self._private()
-        return next((key for key in keys if _public(key) == told), keys[0])
+        return next((key for key in keys if _public(key) == announced), keys[0])
 
     def renew(self, before: float) -> None:
         """Generate a new key if the current one was created `before` this Unix time."""

@@ -157,18 +157,18 @@ def _pid(answer: bytes, request: Start) -> int:
         return pid
     words = message.get("message") or ""
     if words:
-        raise Invalid(runtime_words(words))
+        raise Invalid(runtime_error_message(words))
     with suppress(OSError):
         words = request.errors.read_text(errors="replace").strip()
     if answer:
-        raise Invalid(runtime_words(words) or f"{request.runtime} failed without an error message")
+        raise Invalid(runtime_error_message(words) or f"{request.runtime} failed without an error message")
     raise Fatal(f"conmon exited immediately: {words or 'no error message'}")
 
 
 _MESSAGE = re.compile(r'msg="((?:[^"\\]|\\.)*)"')
 
 
-def runtime_words(text: str) -> str:
+def runtime_error_message(text: str) -> str:
     """Extract the message from an OCI runtime's error output, without log fields and repeated prefixes."""
     found: Sequence[str] = _MESSAGE.findall(text)
     words = found[-1].replace('\\"', '"').replace("\\\\", "\\") if found else text.strip()

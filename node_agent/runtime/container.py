@@ -57,10 +57,10 @@ class Record:
         """Load the record, or return None if an agent was killed before writing it. Unknown fields from a newer agent
         are ignored."""
         try:
-            told: Json = json.loads(read_text(bundle / "container.json"))
+            stored: Json = json.loads(read_text(bundle / "container.json"))
         except ValueError:
             return None
-        return cls(**{each.name: told[each.name] for each in fields(cls) if each.name in told})
+        return cls(**{each.name: stored[each.name] for each in fields(cls) if each.name in stored})
 
 
 class Container:

@@ -58,7 +58,7 @@ class Exec:
         self._terminal = terminal
         self._loop = asyncio.get_running_loop()
         self._queue: deque[tuple[str, bytes]] = deque()
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._paused: dict[int, str] = {}
         self._open: dict[int, str] = {}
         self._input = -1
@@ -136,7 +136,7 @@ class Exec:
                 self._pause()
         else:
             self._close_output(descriptor)
-        self._news.set()
+        self._wakeup.set()
 
     def _keep(self, name: str, data: bytes) -> None:
         self._queue.append((name, data))
@@ -168,7 +168,7 @@ class Exec:
             # The outer terminal's slave side closed with the runtime, but buffered output can still be read.
             for descriptor, name in list(self._open.items()):
                 self._drain(descriptor, name)
-        self._news.set()
+        self._wakeup.set()
 
     def _drain(self, descriptor: int, name: str) -> None:
         with suppress(OSError):
@@ -177,8 +177,8 @@ class Exec:
         self._close_output(descriptor)
 
     async def _next(self) -> None:
-        self._news.clear()
-        await self._news.wait()
+        self._wakeup.clear()
+        await self._wakeup.wait()
 
     # ------------------------------------------------------------------------------------ the consumer's side
 
@@ -253,7 +253,7 @@ class Exec:
         async for kind, data in source:
             if kind == "detach":
                 self._detached, self._followed = True, data == FOLLOWED
-                self._news.set()
+                self._wakeup.set()
                 return
             if kind == "resize":
                 self._on_resize(data)

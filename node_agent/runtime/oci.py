@@ -213,7 +213,7 @@ class Conmon:
         code, words = await self._runtimes.run(container.record.runtime, "start", task_id)
         over = "already running" in words or "has stopped" in words  # its exit may not have been noticed yet
         if code and not container.ended.done() and not over:
-            raise Invalid(conmon.runtime_words(words))
+            raise Invalid(conmon.runtime_error_message(words))
 
     async def kill(self, task_id: str, signal: str) -> None:
         """See RuntimePort."""
@@ -233,7 +233,7 @@ class Conmon:
         )
         if code:
             verb = "paused" if paused else "resumed"
-            raise Unavailable(f"task {task_id} cannot be {verb}: {conmon.runtime_words(words)}")
+            raise Unavailable(f"task {task_id} cannot be {verb}: {conmon.runtime_error_message(words)}")
 
     async def limit(self, task: Task) -> None:
         """Apply the limits of the task's spec to its running container. Raises Invalid with the runtime's message."""
@@ -247,7 +247,7 @@ class Conmon:
         finally:
             place.unlink()
         if code:
-            raise Invalid(f"the limits cannot be changed: {conmon.runtime_words(words)}")
+            raise Invalid(f"the limits cannot be changed: {conmon.runtime_error_message(words)}")
 
     def processes(self, task_id: str) -> Sequence[int]:
         """Return the host pids of the container's processes. Raises NotFound if it is not running."""
@@ -367,7 +367,7 @@ class Conmon:
         if (code and "does not exist" not in words) or left:
             raise Unavailable(
                 f"the container of task {container.task_id} cannot be removed: "
-                f"{conmon.runtime_words(words) or 'processes are left in its cgroup'}"
+                f"{conmon.runtime_error_message(words) or 'processes are left in its cgroup'}"
             )
 
     def _remove_files(self, task_id: str) -> None:

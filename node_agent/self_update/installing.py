@@ -103,7 +103,7 @@ def perform(directory: Path) -> None:
         _run(python, "-c", "import manager.main, node_agent.main")  # before anything is stopped
         _restart(python, job)
         note(directory, "trying")
-        _wait_until_good(job, directory)
+        _wait_until_confirmed(job, directory)
     except Failure as error:
         note(directory, *_roll_back(job, former, str(error)))
         return
@@ -156,7 +156,7 @@ def _restart(python: str, job: Job) -> None:
     _run(python, "-c", _RESTART, job.state)
 
 
-def _wait_until_good(job: Job, directory: Path) -> None:
+def _wait_until_confirmed(job: Job, directory: Path) -> None:
     """Wait until the upgrade is confirmed. Raises Failure if it is rejected, a daemon keeps crashing, the agent does
     not connect to a manager, or no confirmation comes. Time in which the daemons are busy does not count."""
     state, run = Path(job.state), Path(job.run)

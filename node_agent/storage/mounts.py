@@ -87,15 +87,15 @@ def exchange(one: Path, other: Path) -> None:
     _checked(result, other)
 
 
-def bind_anew(source: Path, pid: int, target: str, *, read_only: bool) -> None:
+def rebind(source: Path, pid: int, target: str, *, read_only: bool) -> None:
     """Replace the mount at `target` in the mount namespace of process `pid` with a bind mount of `source`.
 
     This runs in a short-lived thread, because a thread that has changed its namespace must not be reused."""
     with ThreadPoolExecutor(1, "mount") as thread:
-        thread.submit(_bind_anew, source, pid, target, read_only).result()
+        thread.submit(_rebind, source, pid, target, read_only).result()
 
 
-def _bind_anew(source: Path, pid: int, target: str, read_only: bool) -> None:
+def _rebind(source: Path, pid: int, target: str, read_only: bool) -> None:
     tree = _call(_SYS_OPEN_TREE, _AT_FDCWD, os.fsencode(source), _OPEN_TREE_CLONE | os.O_CLOEXEC)
     try:
         space = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)

@@ -61,15 +61,15 @@ class Dependencies:
     volumes: dict[str, Volume] = field(default_factory=dict[str, Volume])
     tables: Tables = field(default_factory=Tables)
 
-    def take(self, told: Assignments) -> None:
+    def take(self, assignments: Assignments) -> None:
         """Apply assignments: a complete set replaces everything, and a delta changes only the objects that it names."""
-        self.tables.take(told)
-        if told.complete:
+        self.tables.take(assignments)
+        if assignments.complete:
             for known in (self.secrets, self.configs, self.volumes):
                 known.clear()
-        update(self.secrets, {each.id: each for each in told.secrets}, told.removed_secrets)
-        update(self.configs, {each.id: each for each in told.configs}, told.removed_configs)
-        update(self.volumes, {each.id: each for each in told.volumes}, told.removed_volumes)
+        update(self.secrets, {each.id: each for each in assignments.secrets}, assignments.removed_secrets)
+        update(self.configs, {each.id: each for each in assignments.configs}, assignments.removed_configs)
+        update(self.volumes, {each.id: each for each in assignments.volumes}, assignments.removed_volumes)
 
     def whole(self) -> Assignments:
         """Return the dependencies as a complete set of assignments, without tasks."""

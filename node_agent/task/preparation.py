@@ -112,9 +112,9 @@ class Preparation:
 
     async def _root(self, task: Task, image: ImageConfig) -> tuple[Any, Sequence[BindMount]]:
         lower = await self._context.images.mount(image)
-        told = self._dependencies
+        dependencies = self._dependencies
         return await self._context.storage.prepare(
-            task, image, lower, told.secrets, told.configs, told.volumes
+            task, image, lower, dependencies.secrets, dependencies.configs, dependencies.volumes
         )
 
     async def _namespace(self, task: Task) -> tuple[str, Sequence[BindMount]]:

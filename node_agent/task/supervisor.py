@@ -36,7 +36,7 @@ DEFAULT_GRACE = 10.0
 
 _BUSY_PAUSE = 0.01
 """Initial interval, in seconds, for checking whether a stopping task still has clients."""
-AS_IT_SAYS = Stopping()
+STOP_PER_SPEC = Stopping()
 """No overrides: stop the container as its spec specifies."""
 _SLOW_PULL = 0.3
 """Seconds after which a task that is waiting for its image reports the pull in its status."""
@@ -111,8 +111,8 @@ class Supervisor:
         """Set when a restart of the container's process is requested."""
         self._restarting: asyncio.Future[None] | None = None
         """The future that callers of `restart` wait for."""
-        self._restart_how = AS_IT_SAYS
-        self.how_to_stop = AS_IT_SAYS
+        self._restart_how = STOP_PER_SPEC
+        self.how_to_stop = STOP_PER_SPEC
         self.connected = frozenset(each.network_id for each in task.networks)
         """The ids of the networks that the container is currently connected to."""
 
@@ -377,7 +377,7 @@ class Supervisor:
         if self.status.paused:
             await attempt("let it go on", self.id, self.pause(False))
 
-    async def restart(self, how: Stopping = AS_IT_SAYS) -> None:
+    async def restart(self, how: Stopping = STOP_PER_SPEC) -> None:
         """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
 
         Raises Unavailable if a previous agent started the task, because its launch data is then missing."""
@@ -577,7 +577,7 @@ class Supervisor:
             self._restarting.exception()
             self._restarting = None
 
-    async def _terminate(self, waiter: asyncio.Future[Exit], how: Stopping = AS_IT_SAYS) -> Exit:
+    async def _terminate(self, waiter: asyncio.Future[Exit], how: Stopping = STOP_PER_SPEC) -> Exit:
         """Send the stop signal, then SIGKILL after the grace period, and return the exit status."""
         spec = self.task.spec.container
         signal = how.signal or spec.stop_signal or (self.image.stop_signal if self.image else "") or "SIGTERM"

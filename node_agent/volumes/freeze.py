@@ -136,10 +136,10 @@ class VolumeFreezer:
                         "a container started during the snapshot and may have written to the volume"
                     )
         finally:
-            await unbroken(self._let_go_on(frozen))
+            await unbroken(self._unpause(frozen))
             mark.unlink(missing_ok=True)
 
-    async def _let_go_on(self, tasks: Sequence[str]) -> None:
+    async def _unpause(self, tasks: Sequence[str]) -> None:
         for task in tasks:
             with suppress(Conflict, NotFound):
                 await self._worker.pause(task, False)

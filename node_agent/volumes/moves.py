@@ -68,7 +68,7 @@ class VolumeMoves:
         self._trash = trash
         self._users = users
         self._clock = clock
-        self.stillness: VolumeFreezer | None = None
+        self.freezer: VolumeFreezer | None = None
         """Set once the worker has started."""
         self.direct: Direct | None = None
         """Set once the agent is running."""
@@ -157,9 +157,9 @@ class VolumeMoves:
 
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Still:
         """Return a function that freezes these volumes; see `VolumeFreezer.hold`."""
-        if self.stillness is None:
+        if self.freezer is None:
             raise Unavailable("the agent is just starting")
-        return partial(self.stillness.hold, hooks, report)
+        return partial(self.freezer.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
         """Fetch a backup, unless it was already fetched under that `number`, and return its series. `settle` then swaps

@@ -138,7 +138,7 @@ class Direct:
             assert shown is not None, "a certificate is required"
             who = pki.identity(ssl.DER_cert_to_PEM_cert(shown))
             said = json.loads(_line(connection))
-            _outlive(connection)
+            _use_keepalive(connection)
             return connection, ExpectedTransfer(
                 node=who.node_id, name=str(said["name"]), number=str(said["number"])
             )
@@ -186,7 +186,7 @@ class Direct:
             connection = context.wrap_socket(caller, server_hostname=to.node)
         try:
             connection.sendall(json.dumps({"name": name, "number": number}).encode() + b"\n")
-            _outlive(connection)
+            _use_keepalive(connection)
         except BaseException:
             connection.close()
             raise
@@ -227,7 +227,7 @@ async def _moving(
 ) -> AsyncGenerator[asyncio.Future[None]]:
     """Run `work` in a thread that owns and closes the connection. Leaving the block early shuts the connection down,
     which stops the thread."""
-    moving = asyncio.get_running_loop().run_in_executor(threads, _told, work)
+    moving = asyncio.get_running_loop().run_in_executor(threads, _run_transfer, work)
     try:
         yield moving
     finally:
@@ -247,7 +247,7 @@ async def _unless_broken(moving: asyncio.Future[None], work: Awaitable[object]) 
         await doing
 
 
-def _told(work: Callable[[], None]) -> None:
+def _run_transfer(work: Callable[[], None]) -> None:
     try:
         work()
     except (OSError, ValueError) as error:
@@ -266,7 +266,7 @@ def _call(address: str, port: int) -> socket.socket:
             time.sleep(0.02)
 
 
-def _outlive(caller: socket.socket) -> None:
+def _use_keepalive(caller: socket.socket) -> None:
     """Replace the timeout with TCP keepalive, because the other end may work for a long time before it sends."""
     caller.settimeout(None)
     caller.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -68,7 +68,7 @@ def lacking(error: BaseException) -> bool:
     return isinstance(error, MemoryError) or "can't start new thread" in str(error)
 
 
-async def outlive_lack_of_threads() -> None:
+async def restart_after_thread_exhaustion() -> None:
     """Exit, to be restarted, once threads can be started again after the machine refused one. gRPC does not recover
     from that: its calls hang forever, even past their deadlines. A daemon's state survives its restart."""
     refused = False
@@ -84,3 +84,7 @@ async def outlive_lack_of_threads() -> None:
             if refused:
                 log.warning("processes can be started again: restarting this daemon")
                 os._exit(os.EX_TEMPFAIL)
+
+
+outlive_lack_of_threads = restart_after_thread_exhaustion
+"""Its name in release 0.2.0."""

@@ -30,9 +30,9 @@ class Position:
 
     def __init__(self, request: LogsRequest) -> None:
         self._request = request
-        self._told: dict[tuple[str, str], Mark] = {}
+        self._delivered: dict[tuple[str, str], Mark] = {}
         """The last delivered line, by task and stream."""
-        self._repeated = dict(self._told)
+        self._repeated = dict(self._delivered)
         self._lines = Counter[str]()
         """Number of delivered lines, by task."""
         self._first: dict[tuple[str, str], LogMessage] = {}
@@ -42,10 +42,10 @@ class Position:
 
     def rest(self) -> LogsRequest:
         """Return the request that resumes the log. Filter its response with `is_new`."""
-        if not self._told:
+        if not self._delivered:
             return self._request
         last: dict[str, int] = {}
-        for (task, stream), (moment, count) in self._told.items():
+        for (task, stream), (moment, count) in self._delivered.items():
             last[task] = max(last.get(task, 0), moment)
             self._repeated[task, stream] = Mark(moment, count)
             first = self._first[task, stream]
@@ -65,9 +65,9 @@ class Position:
         if message.nanos < moment or (message.nanos == moment and count):
             self._repeated[key] = Mark(moment, count - (message.nanos == moment))
             return False
-        last = self._told.get(key, Mark())
+        last = self._delivered.get(key, Mark())
         if message.nanos >= last.nanos:  # otherwise the clock was set back
-            self._told[key] = last.next(message.nanos)
+            self._delivered[key] = last.next(message.nanos)
         self._first.setdefault(key, message)
         self._lines[message.task_id] += 1
         return True
@@ -83,6 +83,6 @@ class Position:
         if message.data == first.data:
             self._repeated[key] = Mark(moment, max(0, count - 1))
             return True
-        if count == self._told[key].number:
+        if count == self._delivered[key].number:
             self._repeated[key] = Mark(moment + 1)
         return False

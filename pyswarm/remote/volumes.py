@@ -97,7 +97,7 @@ async def arrived(client: Client, volume: Volume, say: Callable[[str], object] =
     while now.move is not None and now.move.since == asked.since:
         if now.move.phase != phase:
             say(phase := now.move.phase)
-        await client.news(("type", "volume"))
+        await client.wait_for_change(("type", "volume"))
         now = await client.get(Volume, now.id)
     if now.trouble or now.move is not None or now.node_id != asked.to or now.started_from:
         name = f"volume {now.spec.name}"

@@ -56,7 +56,7 @@ class Matcher:
         if task.spec_version == self.service.spec_version:
             return True
         same, same_placement = self._compared(task)
-        return same and (same_placement or self._placed_well(task))
+        return same and (same_placement or self._meets_constraints(task))
 
     def _compared(self, task: Task) -> tuple[bool, bool]:
         known = self._equal.get(task.spec_version)
@@ -67,7 +67,7 @@ class Matcher:
             )
         return known
 
-    def _placed_well(self, task: Task) -> bool:
+    def _meets_constraints(self, task: Task) -> bool:
         node = self.cluster.node(task.node_id) if task.node_id else None
         return node is not None and node_matches(self.service.spec.task.placement.constraints, node)
 

@@ -161,12 +161,12 @@ def _check(trailers: dict[str, str]) -> None:
 
 def _fields(block: bytes) -> dict[str, str]:
     try:
-        return dict(_told(block))
+        return dict(_literal_headers(block))
     except IndexError:
         raise NotUnderstood("headers that are cut off") from None
 
 
-def _told(block: bytes) -> Iterator[tuple[str, str]]:
+def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
     """Yield the header fields with literal names. Those that refer to the static table are not needed here."""
     at = 0
     while at < len(block):

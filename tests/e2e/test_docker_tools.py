@@ -24,8 +24,8 @@ def api(shared: Cluster) -> Iterator[Any]:
         *("service", "create", "--name", "proxied", "--replicas", "2", "--network", "front", *labels),
         *("busybox", *SLEEPER),
     )
-    by_hand = client.create_container("busybox", name="beside", host_config=client.create_host_config())
-    client.start(by_hand)
+    standalone = client.create_container("busybox", name="beside", host_config=client.create_host_config())
+    client.start(standalone)
     yield client
     client.remove_container("beside", force=True)
     client.close()

@@ -57,7 +57,9 @@ async def test_a_full_store_makes_room_by_itself(member: Member) -> None:
         assert "has reached its disk quota and takes no writes: the managers free space" in refused
         membership = Membership(store.client)
         assert list((await membership.alarms()).values()) == ["NOSPACE"]
-        upkeep = asyncio.create_task(membership.keep_room(member.config.local_endpoint, period=0.2))
+        upkeep = asyncio.create_task(
+            membership.keep_store_under_quota(member.config.local_endpoint, period=0.2)
+        )
         try:
             async with asyncio.timeout(20):
                 while await overwrite(store, 1):  # noqa: ASYNC110

@@ -153,8 +153,8 @@ class Worker:
 async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
     users: Sequence[str] = ("gone", "a", "b")
     worker = Worker()
-    stillness = VolumeFreezer(tmp_path / "still", lambda name: users, worker)
-    async with stillness.hold({"data": FreezeHooks(before=["lock"], after=["unlock"])}):
+    freezer = VolumeFreezer(tmp_path / "still", lambda name: users, worker)
+    async with freezer.hold({"data": FreezeHooks(before=["lock"], after=["unlock"])}):
         worker.said.append("now")
         copy = next((tmp_path / "still").iterdir()).read_text()
     said = ["lock in a", "freeze a", "freeze b", "now", "let go a", "let go b", "unlock in a"]
@@ -163,13 +163,13 @@ async def test_whoever_has_the_volume_stands_still(tmp_path: Path) -> None:
 
     worker.said.clear()
     with pytest.raises(Invalid, match="before exited 1"):
-        async with stillness.hold({"data": FreezeHooks(before=["false"], after=["unlock"])}):
+        async with freezer.hold({"data": FreezeHooks(before=["false"], after=["unlock"])}):
             raise AssertionError("nobody stands still")
     assert worker.said == ["false in a"]
 
     (tmp_path / "still" / "data.json").write_text(copy)  # the agent died in the middle
     worker.said.clear()
-    await stillness.recover()
+    await freezer.recover()
     assert worker.said == ["thaw a", "thaw b"]
     assert not list((tmp_path / "still").iterdir())
 

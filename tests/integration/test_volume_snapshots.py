@@ -237,7 +237,7 @@ class Node:
         self.root, self.worker = root / "volumes", Worker()
         self.root.mkdir(parents=True)
         self.moves = VolumeMoves(self.root, lambda name: (), SystemClock())
-        self.moves.stillness = VolumeFreezer(root / "frozen", lambda name: ["db"], self.worker)
+        self.moves.freezer = VolumeFreezer(root / "frozen", lambda name: ["db"], self.worker)
 
     def write(self, data: bytes) -> None:
         for name in ("data", "wal"):

@@ -61,8 +61,8 @@ async def lose_refuge(sim: SimCluster) -> None:
     home = sim.rng.choice(volumes).node_id
     sim.say(f"node {home} drain")
     await sim.submit(lambda tx: faults.make_available(tx, home, "drain"))
-    refuges = {v.move.to for v in sim.server.world.volumes.values() if v.move and v.node_id == home}
-    for node_id in sorted(refuges - sim.dead):
+    eligible_targets = {v.move.to for v in sim.server.world.volumes.values() if v.move and v.node_id == home}
+    for node_id in sorted(eligible_targets - sim.dead):
         if len(sim.agents) - len(sim.dead) > 1:
             die(sim, node_id)
 

@@ -128,7 +128,7 @@ def check_step(
         if isinstance(old, Task) and isinstance(new, Task):
             _forward(old, new, _returned(old.node_id, before, after))
         if isinstance(new, Task):
-            _placed_well(old if isinstance(old, Task) else None, new, after)
+            _meets_constraints(old if isinstance(old, Task) else None, new, after)
             _placed_by_its_volumes(old if isinstance(old, Task) else None, new, before, after)
         if isinstance(old, Volume) and isinstance(new, Volume) and old.move and new.move:
             require(old.node_id == new.node_id, f"volume {new.spec.name} changed its home while it moves")
@@ -214,7 +214,7 @@ def _forward(old: Task, new: Task, node_returned: bool) -> None:
     require(same, "task changed its kind: {}", old)
 
 
-def _placed_well(old: Task | None, new: Task, world: World) -> None:
+def _meets_constraints(old: Task | None, new: Task, world: World) -> None:
     if not _newly_assigned(old, new) or not wanted(new):
         return
     require(good_node(world, new.node_id), f"assigned to a node that takes no tasks: {show(new)}")

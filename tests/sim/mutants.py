@@ -180,7 +180,9 @@ MUTANTS: dict[str, Bug] = {
     "a command waits for nodes that are paused": _set(
         progress, "takes_new_tasks", _whatever_its_availability
     ),
-    "a volume waits for the node that it was to move to": _set(volume_migration, "_hopeless", _always("")),
+    "a volume waits for the node that it was to move to": _set(
+        volume_migration, "_abandon_reason", _always("")
+    ),
 }
 """Name of the bug: how it is patched in."""
 

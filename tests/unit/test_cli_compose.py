@@ -300,9 +300,9 @@ def test_nobody_waits_for_what_fails_each_time(project: Project, specs: StackSpe
     db = _service("db", specs, project)
     former = _task(db, 1, TaskState.FAILED, 1.0)
     again = replace(_task(db, 1, TaskState.READY, 2.0), not_before=200.0, backoff=5)
-    assert compose_wait.hopeless([again, former], 100.0) == "these containers fail on every start:"
-    assert compose_wait.hopeless([again, former], 201.0) == ""
-    assert compose_wait.hopeless([replace(again, backoff=2), former], 100.0) == ""
+    assert compose_wait.failure_heading([again, former], 100.0) == "these containers fail on every start:"
+    assert compose_wait.failure_heading([again, former], 201.0) == ""
+    assert compose_wait.failure_heading([replace(again, backoff=2), former], 100.0) == ""
 
 
 def test_volumes_without_a_name_stay_with_their_service(project: Project, specs: StackSpecs) -> None:

@@ -145,7 +145,7 @@ def test_the_last_manager_waits_for_nobody_when_it_leaves(
     """And one that cannot reach the others says what they are to be told."""
     for name in ("stop", "take_down"):
         monkeypatch.setattr(leaving, name, nothing)
-    monkeypatch.setattr(leaving, "TELL_TIMEOUT", 0.2)
+    monkeypatch.setattr(leaving, "NOTIFY_TIMEOUT", 0.2)
     untold: dict[tuple[str, ...], int] = {}
     for managers in ((), ("127.0.0.1:2378",), ("127.0.0.1:2378", "127.0.0.1:9")):
         config = NodeConfig(

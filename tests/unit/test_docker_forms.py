@@ -25,8 +25,8 @@ DISK = {"images": {"size": 0}, "volumes": {"sizes": {}}}
 
 
 async def test_answers_have_every_field_with_its_type(tmp_path: Path) -> None:
-    by_hand = Service(id="h" * 25, spec=ServiceSpec(name="by-hand", standalone="keep", stopped=True))
-    objects = (Cluster(id="c" * 25), Node(id="n" * 25), by_hand, *world(0.0))
+    standalone = Service(id="h" * 25, spec=ServiceSpec(name="by-hand", standalone="keep", stopped=True))
+    objects = (Cluster(id="c" * 25), Node(id="n" * 25), standalone, *world(0.0))
     async with rest_over(tmp_path, *objects) as rest:
         rest.manager.played.answers |= {"image.ls": [], "volume.ls": [], "system.df": DISK, "task.sizes": {}}
         asked = {
@@ -35,7 +35,7 @@ async def test_answers_have_every_field_with_its_type(tmp_path: Path) -> None:
             "/swarm": "Swarm",
             "/system/df": "DiskUsage",
             "/containers/json?all=1&size=1": "[ContainerRow]",
-            f"/containers/{by_hand.id}/json": "Container",
+            f"/containers/{standalone.id}/json": "Container",
             "/containers/json": "[ContainerRow]",
             **{f"/{noun}": f"[{form}]" for noun, form in NOUNS},
         }

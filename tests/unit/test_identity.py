@@ -115,7 +115,7 @@ async def renewed(
         changed=changed.set,
         clock=SystemClock(),
     )
-    identity.told(node)
+    identity.receive(node)
     work = asyncio.ensure_future(identity.run())
     try:
         with contextlib.suppress(TimeoutError):
@@ -239,10 +239,10 @@ async def test_a_node_follows_a_new_root(ca: Ca) -> None:
     )
     work = asyncio.ensure_future(identity.run())
     for roots in (both, new):
-        identity.told(Node(id="n1", certificate_wanted=pki.key_id(new)), roots)
+        identity.receive(Node(id="n1", certificate_wanted=pki.key_id(new)), roots)
         async with asyncio.timeout(5):
             await reached[roots].wait()
-    identity.told(None, "not a certificate")
+    identity.receive(None, "not a certificate")
     work.cancel()
     await asyncio.gather(work, return_exceptions=True)
     assert config.cert("ca.pem").decode() == new

@@ -15,10 +15,10 @@ async def test_a_change_wakes_also_when_it_came_between_two_waits(tmp_path, monk
     socket, ours = NodeConfig(node_id="n", cluster_id="c", run_dir=str(tmp_path)).socket, ("label", "of=us")
     with CliManager(tmp_path):
         async with asyncio.timeout(20), Client.local(socket) as client:
-            await client.news(ours)
+            await client.wait_for_change(ours)
             await client.create(VolumeSpec(name="a", labels={"of": "us"}))
-            await client.news(ours)
+            await client.wait_for_change(ours)
             await client.create(VolumeSpec(name="b"))
-            async with run_concurrently(client.news(ours)) as (waiting,):
+            async with run_concurrently(client.wait_for_change(ours)) as (waiting,):
                 await until_first(waiting, timeout=0.3)
                 assert not waiting.done()

@@ -33,7 +33,7 @@ GIT = {"url": "https://git.example.org/pyswarm", "vcs_info": {"vcs": "git", "com
     ],
 )
 def test_the_next_machine_gets_it_as_this_one_did(prefix: str, origin: dict[str, object], way: str) -> None:
-    assert way in source.told("1.0", prefix, origin)
+    assert way in source.install_hint("1.0", prefix, origin)
 
 
 @pytest.fixture

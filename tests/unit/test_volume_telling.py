@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from cli.commands.events import told
+from cli.commands.events import event_attributes
 from engine_api.metrics import Figures, exposition
 from pyswarm.api import EventMessage, InfoResponse, ObjectBox
 from pyswarm.objects import Node, NodeState, NodeStatus, Volume, VolumeBackups, VolumeCopy, VolumeMove
@@ -29,7 +29,10 @@ def test_events():
     events = [EventMessage(action="update", kind="volume", object=ObjectBox(volume=each)) for each in steps]
     said = [each["said"] for each in map(EventFormatter().tell, events)]
     assert said[1:] == ["backup failed: full", "is moving", "was moved"]
-    assert (told(events[1])["error"], told(events[2])["moving"]) == ("full", "copying")
+    assert (event_attributes(events[1])["error"], event_attributes(events[2])["moving"]) == (
+        "full",
+        "copying",
+    )
 
 
 @pytest.mark.parametrize(

@@ -139,5 +139,5 @@ async def test_input_past_the_limits_is_refused(tmp_path: Path, monkeypatch: pyt
 
 def test_nothing_of_the_made_up_folder_is_told() -> None:
     found = deploying.load(deploying.Submission("s", "a/b.yml", {"a/b.yml": b"include: [../c.yml]"}))
-    assert deploying.HERE.strip("/") not in str(found.told)
-    assert found.told["missing"] == ["c.yml"]
+    assert deploying.HERE.strip("/") not in str(found.serialized)
+    assert found.serialized["missing"] == ["c.yml"]
