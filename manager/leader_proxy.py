@@ -143,13 +143,16 @@ class LeaderProxy:
         if self._handler is not None:
             return self._handler
         if self._address is None:
-            trouble = self._trouble()
-            raise Unavailable(f"{NO_LEADER} (this manager: {trouble})" if trouble else NO_LEADER)
+            raise Unavailable(self._with_trouble(NO_LEADER))
         if peer.forwarded:
             raise Unavailable("the managers are changing their leader: try again")
         if self._stub is None or not forwardable(method):
             raise turn_to(self._address)
         return None
+
+    def _with_trouble(self, message: str) -> str:
+        trouble = self._trouble()
+        return f"{message} (this manager: {trouble})" if trouble else message
 
     def _unary(self, method: Method) -> Callable[..., Any]:
         async def call(request: Any, peer: Peer) -> Any:
@@ -160,11 +163,13 @@ class LeaderProxy:
                     if handler is not None:
                         return await getattr(handler, snake(method.name))(request, peer)
                     return self._with_own_info(await self._forward(method, self._here(request), peer))
-                except (_Moved, Deposed):
+                except (_Moved, Deposed) as error:
                     if not _reads(method, request) or peer.forwarded:
-                        raise
+                        raise type(error)(self._with_trouble(str(error))) from None
                     await self._changed(handler)
                 except Unavailable as error:
+                    if handler is not None and self._trouble():
+                        raise Unavailable(self._with_trouble(str(error))) from None
                     if handler is not None or await asyncio.to_thread(probe, address or "") is Sign.ANSWERED:
                         raise
                     if not _reads(method, request) or not await within(ELECTION_WAIT, moved.wait()):

@@ -57,14 +57,15 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
     if "could not retrieve cluster information" in text:
         return PeersSilent("etcd cannot join: the other managers do not answer on their etcd peer port")
     lines = text.splitlines()
-    if not lines and (why := disk_error(directory)):
-        return Unavailable(f"etcd cannot run: {why}")
     first = next((i for i, line in enumerate(lines) if _TROUBLE.search(line)), None)
     trouble = "\n".join(lines[first:]) if first is not None else ""
     said = _gist(lines[first]) if first is not None else "no error was logged"
     for pattern, reason in _REASONS:
         if found := re.search(pattern, trouble):
             return Unavailable(f"etcd cannot run: {reason} ({found[0]})")
+    # A full disk can cut the log off anywhere, even so that its end reads like a report of damaged data.
+    if why := disk_error(directory):
+        return Unavailable(f"etcd cannot run: {why}")
     if _CORRUPT.search(trouble):
         return damaged(directory, said)
     return Unavailable(f"etcd stopped ({said})")
@@ -74,6 +75,8 @@ def disk_error(directory: Path) -> str:
     """Return why nothing can be written to the directory, not even etcd's log, or "" if it is writable."""
     try:
         disk = os.statvfs(directory)
+    except FileNotFoundError:
+        return ""
     except OSError as error:
         return f"{directory}: {error.strerror}"
     if disk.f_flag & os.ST_RDONLY:

@@ -285,8 +285,10 @@ class EtcdProcess:
             os.close(output)
         self._started_at = asyncio.get_running_loop().time()
         self.trusted = trusted
-        (self.config.directory / "pid").write_text(f"{self._process.pid} {os.getpid()}\n")
-        write_private(self.config.directory / "trusted.pem", trusted)
+        # On a full disk the manager must stay up, to tell its clients why etcd keeps exiting.
+        with contextlib.suppress(OSError):
+            (self.config.directory / "pid").write_text(f"{self._process.pid} {os.getpid()}\n")
+        _write_changed(self.config.directory / "trusted.pem", trusted)
 
     async def _wait_answer(self, timeout: float) -> None:
         deadline = self._deadline(timeout)

@@ -57,6 +57,11 @@ def break_down(machine: Machine) -> None:
 def repair(machine: Machine) -> None:
     """Check and mount it again; nothing may run on the machine."""
     unmount_below(machine.state)
+    # Any mount namespace that was created meanwhile keeps the read-only file system alive, and mounting the same file
+    # would attach that one again. A copy is a new device.
+    copy = _image(machine).with_suffix(".repaired")
+    _call("cp", "--sparse=always", str(_image(machine)), str(copy))
+    copy.replace(_image(machine))
     checked = subprocess.run(
         ("e2fsck", "-y", "-f", str(_image(machine))), capture_output=True, text=True, check=False
     )

@@ -86,8 +86,9 @@ def test_a_full_disk(swarm: LabCluster) -> None:
     assert write(swarm, "before-full") == ""
     disks.fill(swarm.first)
     written = write_until_refused(swarm, "full")
-    log = swarm.state / "log" / "manager.log"
-    until(lambda: "is full: free some space" in log.read_text(), "the log says what is the matter")
+    # The log is on the full disk too, so only the error of a command can be relied on.
+    names = (f"still-full-{number}" for number in itertools.count())
+    until(lambda: "free some space" in write(swarm, next(names)), "a refused command names the full disk")
     assert containers_of(swarm.first) == before, "containers do not notice"
     disks.free(swarm.first)
     after = accepted(swarm, "after-full")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -182,6 +183,18 @@ def test_log_is_understood(line: str, error: type[Exception], reason: str) -> No
     assert reason in str(found)
     if issubclass(error, Fatal):
         assert str(HERE) in str(found)
+
+
+@pytest.mark.parametrize(
+    "log",
+    ["", '{"level":"info","msg":"sta', '{"level":"fatal","msg":"failed to save","error":"write wal: no sp'],
+)
+def test_a_full_disk_is_named_wherever_it_cut_the_log_off(log: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    full = os.statvfs_result((4096, 4096, 1000, 0, 0, 100, 50, 50, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: full)
+    found = diagnose(log, HERE)
+    assert type(found) is Unavailable
+    assert f"the disk of {HERE} is full" in str(found)
 
 
 # --------------------------------------------------------------------------------------------- layout

@@ -179,6 +179,17 @@ async def test_without_a_leader_a_call_is_told_what_keeps_this_manager(
         await proxy.info(Empty(), ADMIN)
 
 
+async def test_a_store_failure_on_the_leader_names_why_its_etcd_exited() -> None:
+    class Failing:
+        async def info(self, request: Empty, peer: Peer) -> None:
+            raise Unavailable("etcd does not answer")
+
+    proxy: Any = LeaderProxy("Control", None, FACTS, lambda: "the disk is full")
+    proxy.leader_is_self(Failing())
+    with pytest.raises(Unavailable, match=r"etcd does not answer \(this manager: the disk is full\)"):
+        await proxy.info(Empty(), ADMIN)
+
+
 async def test_a_call_that_was_handed_on_is_not_handed_on_again() -> None:
     proxy = make()
     proxy.leader_is("unix:/nonexistent")
