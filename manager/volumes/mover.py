@@ -20,7 +20,7 @@ from manager.state import Changed, View
 from manager.volumes.backups import list_request
 from manager.volumes.copy import Copy, ask_node, backup_of, copy_between, is_current, kept_volume
 from manager.volumes.work import VolumeWork
-from pyswarm.api.node_commands import ListBackups
+from pyswarm.api.node_commands import KeepReplica, ListBackups
 from pyswarm.concurrency import Background, within
 from pyswarm.errors import Conflict, PyswarmError, Unavailable
 from pyswarm.objects import Volume, VolumeMove
@@ -154,6 +154,8 @@ class VolumeMover(VolumeWork):
         known = ""
         if move.snapshot:
             move = replace(move, series=await self._fetch(copy, volume, move))
+            if holder := await self._controller.read(lambda view: last_replica(view, volume)):
+                await ask_node(self._broker, holder, KeepReplica(name=copy.name))
         else:
             known = await self._last(copy, volume, move)
         if kept := await copy.settle(volume.spec.labels):
@@ -194,6 +196,16 @@ class VolumeMover(VolumeWork):
 
 def to_copy(view: View) -> list[Volume]:
     return [v for v in view.volumes() if v.move is not None and v.move.phase in ("copying", "finishing")]
+
+
+def last_replica(view: View, volume: Volume) -> str:
+    """Return the node with the newest reachable replica if the volume's home is lost, else "". That replica may be
+    the only copy of everything since the last backup, so a restore must not overwrite it."""
+    if view.is_ready(volume.node_id):
+        return ""
+    usable = (c for c in volume.copies if view.is_ready(c.node_id) and is_current(view, c.node_id))
+    newest = max(usable, key=lambda copy: copy.at, default=None)
+    return newest.node_id if newest is not None else ""
 
 
 def noted(tx: Transaction, volume: Volume, move: VolumeMove) -> None:

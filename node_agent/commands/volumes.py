@@ -56,6 +56,7 @@ class VolumeCommands:
             **on(ask.ReceiveVolume, self._receive),
             **on(ask.DigestVolume, self._digest),
             **on(ask.SettleVolume, self._settle),
+            **on(ask.KeepReplica, self._keep_replica),
             **on(ask.DiscardVolume, self._discard),
             **on(ask.SaveVolume, self._save),
             **on(ask.LoadVolume, self._load),
@@ -168,6 +169,10 @@ class VolumeCommands:
 
     async def _settle(self, asked: ask.SettleVolume, exchange: Exchange) -> ask.Settled:
         return {"kept": await self._storage.moves.settle(asked.name, asked.labels, asked.copied)}
+
+    async def _keep_replica(self, asked: ask.KeepReplica, exchange: Exchange) -> ask.Nothing:
+        self._storage.moves.keep_replica(asked.name)
+        return {}
 
     async def _discard(self, asked: ask.DiscardVolume, exchange: Exchange) -> ask.Nothing:
         await self._storage.moves.discard(asked.name)

@@ -336,6 +336,10 @@ class VolumeMoves:
         self._store.create(LocalVolume(name=name, labels=labels, created=self._clock.now()))
         return kept
 
+    def keep_replica(self, name: str) -> None:
+        """Make the next `settle` keep this node's replica as a separate volume instead of deleting it."""
+        (self._root / check_name(name) / COPIED).unlink(missing_ok=True)
+
     def _clear_replaced(self, name: str) -> str:
         """Delete the replaced data, unless it was written on this node. In that case keep it and return its new
         name."""

@@ -654,6 +654,14 @@ class RestoreVolume(NodeRequest[Restored]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class KeepReplica(NodeRequest[Nothing]):
+    """Treat the replica as the node's own data: whatever replaces it keeps it as a `.kept-DATE` volume."""
+
+    verb = "volume.keep-replica"
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DiscardVolume(NodeRequest[Nothing]):
     """Discard the incoming copy."""
 

@@ -75,6 +75,18 @@ async def test_a_copy_takes_the_place_of_a_copy_alone(tmp_path: Path) -> None:
     assert other.volumes() == ["data", kept]
 
 
+async def test_a_replica_that_is_marked_as_the_last_copy_is_kept_once(tmp_path: Path) -> None:
+    lost, restored, other = (Host(tmp_path / name) for name in ("lost", "restored", "other"))
+    lost.write("newer than the backup")
+    await _copied(lost, other, "1")
+    restored.write("the backup")
+    other.moves.keep_replica("data")
+    kept = await _copied(restored, other, "2")
+    assert other.file().read_text() == "the backup"
+    assert other.file(kept).read_text() == "newer than the backup"
+    assert await _copied(restored, other, "3", "2") == ""
+
+
 @pytest.mark.parametrize(("written", "step"), [(False, "remove_tree"), (True, "VolumeMoves._keep")])
 async def test_settling_that_broke_off_is_not_undone_by_the_next(
     written: bool, step: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

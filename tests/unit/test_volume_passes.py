@@ -16,10 +16,20 @@ from manager.volumes.copy import Copy, Locks
 from manager.volumes.mover import VolumeMover
 from manager.volumes.replicator import VolumeReplicator
 from pyswarm.api import AnswerMessage, Demand, NodeReply
+from pyswarm.api.node_commands import NodeRequest
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict, Invalid
-from pyswarm.objects import Node, NodeState, NodeStatus, Secret, Volume, VolumeMove
+from pyswarm.objects import (
+    Node,
+    NodeDescription,
+    NodeState,
+    NodeStatus,
+    Secret,
+    Volume,
+    VolumeCopy,
+    VolumeMove,
+)
 from pyswarm.specs import BackupSpec, SecretSpec, VolumeSpec
 from tests.memory_store import MemoryStore
 
@@ -310,3 +320,49 @@ async def test_a_pass_that_starts_over_has_its_own_number(monkeypatch: pytest.Mo
     monkeypatch.setattr(Copy, "_bring", attempt)
     known = await Copy(LogBroker(RandomIds()), "data", "source", "target").bring("2", "1")
     assert known == numbers[1] != numbers[0]
+
+
+@pytest.mark.parametrize(
+    ("home", "expected"),
+    [
+        (NodeState.DOWN, [("newer", "volume.keep-replica"), ("older", "volume.settle")]),
+        (NodeState.READY, [("older", "volume.settle")]),
+    ],
+)
+async def test_a_restore_keeps_the_newest_replica_of_a_lost_home(
+    home: NodeState, expected: list[tuple[str, str]], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ids, clock = RandomIds(), SystemClock()
+    controller = Controller(MemoryStore(), State(ids), (), clock)
+    mover = VolumeMover(controller, LogBroker(ids), clock, ids, Locks(asyncio.Lock), bytes)
+    asked: asyncio.Queue[tuple[str, str]] = asyncio.Queue()
+
+    async def ask_node(broker: LogBroker, node: str, request: NodeRequest) -> dict:
+        if request.verb != "volume.restore":
+            asked.put_nowait((node, request.verb))
+        return {}
+
+    for module in ("copy", "mover"):
+        monkeypatch.setattr(f"manager.volumes.{module}.ask_node", ask_node)
+    states = {"home": home, "older": NodeState.READY, "newer": NodeState.READY}
+    description = NodeDescription(volume_filesystem="ext4")
+    volume = Volume(
+        id="v",
+        spec=VolumeSpec(name="data", copies=3, backup=BackupSpec(to="/backups", secret="key")),
+        node_id="home",
+        copies=(VolumeCopy(node_id="older", at=1.0), VolumeCopy(node_id="newer", at=2.0)),
+        move=VolumeMove(to="older", group="v", phase="finishing", snapshot="latest"),
+    )
+    records = [
+        *(
+            Node(id=id, status=NodeStatus(state=state), description=description)
+            for id, state in states.items()
+        ),
+        Secret(id="s", spec=SecretSpec(name="key")),
+        volume,
+    ]
+    async with asyncio.timeout(5), run_concurrently(controller.run(), mover.run()):
+        await controller.loaded.wait()
+        for record in records:
+            await controller.submit(lambda tx, record=record: tx.put(record))
+        assert [await asked.get() for _ in expected] == expected
