@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, cast
 
-from compose import convert_fields, model, spec_validation
+from compose import convert_domains, convert_fields, model, spec_validation
 from compose.builds import Build, Builds, image_name
 from compose.errors import Position, Problem, Report
 from compose.project import Project
@@ -41,6 +41,7 @@ from pyswarm.specs import (
     ServiceSpec,
     TaskSpec,
     VolumeSpec,
+    overlapping_updates,
     with_container,
 )
 from pyswarm.status import docker_socket
@@ -180,7 +181,7 @@ class _Converter:
         extra = service.pyswarm or model.Pyswarm()
         mode = self._mode(service, deploy, extra)
         placement = convert_fields.placement(service, deploy, extra)
-        return ServiceSpec(
+        spec = ServiceSpec(
             name=self._full(name),
             labels={**deploy.labels, **self._labels, IMAGE_LABEL: image},
             task=TaskSpec(
@@ -217,7 +218,14 @@ class _Converter:
             volumes_per_slot=extra.volumes_per_slot,
             volumes_move_after=extra.volumes_move_after,
             rebalance=extra.rebalance,
+            domains=tuple(convert_domains.route(each, service, self._secret_name) for each in extra.domains),
         )
+        update, rollback = (not (c and c.order) for c in (deploy.update_config, deploy.rollback_config))
+        return overlapping_updates(spec, update=update, rollback=rollback)
+
+    def _secret_name(self, key: str) -> str:
+        known = self._project.secrets.get(key)
+        return self._scoped(key, known.name if known is not None else "")
 
     def _mode(self, service: model.Service, deploy: model.Deploy, extra: model.Pyswarm) -> ServiceMode:
         count = convert_fields.count(service)
@@ -657,9 +665,11 @@ class _Converter:
 
     def _used(self, kind: Literal["secret", "config"]) -> frozenset[str]:
         services = self._services.values()
-        return frozenset(
-            m.source for each in services for m in (each.secrets if kind == "secret" else each.configs)
-        )
+        if kind == "config":
+            return frozenset(mount.source for each in services for mount in each.configs)
+        routed = {key for each in services for _, _, key in convert_domains.secrets_of(each)}
+        mounted = frozenset(mount.source for each in services for mount in each.secrets)
+        return mounted | (routed & self._project.secrets.keys())
 
     def _external(
         self, kind: Literal["secret", "config"], entries: Mapping[str, model.FileObject]

@@ -392,9 +392,48 @@ class AutoscaleRule(Part, extensions=False):
     """Scaling down uses the highest replica count that was needed during this period."""
 
 
+class Domain(Part, extensions=False):
+    host = need(TEXT)
+    """The host name, optionally with a path: `shop.example.com/api`. `*.example.com` matches any one label."""
+    path = TEXT
+    """A prefix of whole path segments. The longest matching prefix wins. Default: `/`."""
+    port = Int(low=1)
+    """The container's port. Default: the first of `expose`, of `ports`, or of the image's `EXPOSE`; otherwise 80."""
+    protocol = Enum("http", "h2c")
+    """What the container speaks; gRPC needs `h2c`. Default: `http`."""
+    strip_prefix = BOOL
+    """Removes the path prefix from requests, and passes it in `X-Forwarded-Prefix`. Default: `false`."""
+    redirect = TEXT
+    """Redirects permanently to this host name or URL, keeping the path and query."""
+    tls = Enum("auto", "acme", "cluster", "secret", "off")
+    """The certificate's source; `off` serves only HTTP. Default: `secret` with `certificate`, otherwise `auto`."""
+    certificate = TEXT
+    """The secret that holds your own certificate chain."""
+    key = TEXT
+    """The secret that holds its private key. Default: the key is in `certificate`."""
+    https_redirect = given(BOOL, True)
+    """Redirects HTTP requests to HTTPS."""
+    max_body_size = Size()
+    """Refuses larger request bodies with 413, and those of unknown length with 411. Default: no limit."""
+    timeout = SPAN
+    """How long the service may be silent before or during a response. Default: `1m`."""
+    request_headers = OPTIONS
+    """Headers to set on requests. An empty value removes the header."""
+    response_headers = OPTIONS
+    """Headers to set on responses. An empty value removes the header."""
+    sticky = BOOL
+    """Keeps each client on one task with a cookie. Default: `false`."""
+    basic_auth = TEXT
+    """The secret that holds the allowed users, as `htpasswd -B` writes them."""
+    allow = STRING_OR_LIST
+    """The client addresses and CIDR ranges to serve; others get 403. Default: all."""
+
+
 class Pyswarm(Part, extensions=False):
     """pyswarm's extensions to a service (`x-pyswarm`)."""
 
+    domains = ListOf(short_or("a host name or a mapping", "host", of(Domain)), scalar=True)
+    """Host names at which every node serves the service over HTTPS."""
     schedule = maybe(short_or("a cron expression or a mapping", "schedule", of(Schedule)))
     """Runs the service as a scheduled job."""
     autoscale = maybe(of(AutoscaleRule))

@@ -24,6 +24,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    domain_secrets,
     with_container,
 )
 from pyswarm.transport.message import own_fields
@@ -222,6 +223,7 @@ def _needs(service: ServiceSpec) -> list[Key]:
         ("network", [attachment.target for attachment in service.task.networks]),
         ("volume", [mount.source for mount in container.mounts if mount.type == "volume"]),
         ("secret", [reference.source_name for reference in container.secrets]),
+        ("secret", domain_secrets(service)),
         ("config", [reference.source_name for reference in container.configs]),
         ("service", [dependency.service for dependency in service.depends_on]),
     )
@@ -317,6 +319,10 @@ def _renamed(spec: ServiceSpec, versions: Versions) -> ServiceSpec:
             for reference in references
         )
 
+    def secret_name(name: str) -> str:
+        return versions.get(("secret", name), Version(name=name)).name
+
+    spec = replace(spec, domains=tuple(route.with_secrets(secret_name) for route in spec.domains))
     container = spec.task.container
     return with_container(
         spec, secrets=renamed("secret", container.secrets), configs=renamed("config", container.configs)
@@ -444,6 +450,7 @@ _KEYS: Mapping[str, tuple[str, ...]] = {
     "configs": ("target",),
     "ports": ("target_port", "protocol", "published_port"),
     "depends_on": ("service",),
+    "domains": ("address",),
     "ulimits": ("name",),
     "devices": ("path_on_host",),
 }

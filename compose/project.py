@@ -330,6 +330,9 @@ def _used(kind: str, services: Mapping[str, Node]) -> set[str]:
         else:
             items = [*sequence(service.get(kind)), *sequence(below(service, "build", kind))]
             used.update(source.text() for item in items if (source := item.get("source")) is not None)
+            for domain in sequence(below(service, "x-pyswarm", "domains")) if kind == "secrets" else ():
+                named = (domain.get(key) for key in ("certificate", "key", "basic_auth"))
+                used.update(each.text() for each in named if each is not None)
             config = below(service, "credential_spec", "config")
             if kind == "configs" and config is not None:
                 used.add(config.text())

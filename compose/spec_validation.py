@@ -6,13 +6,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from compose.convert_domains import secrets_of
 from compose.errors import Report
 from compose.model import PyswarmVolume
 from compose.project import Project
-from pyswarm.errors import FieldPath, InvalidFields
+from pyswarm.errors import FieldPath, Invalid, InvalidFields
 from pyswarm.specs import NetworkSpec, ServiceSpec, VolumeSpec
 from pyswarm.validation import validate, volume_groups
 from pyswarm.validation.address_pools import checked_pools
+from pyswarm.validation.domains import basic_auth_users
 
 _SAME_NAME = (
     *(
@@ -42,7 +44,7 @@ _ATTRIBUTES: Mapping[FieldPath, FieldPath] = {
     ("placement", "strategy"): ("x-pyswarm", "placement_strategy"),
     **{
         (name,): ("x-pyswarm", name)
-        for name in ("autoscale", "schedule", "volumes_per_slot", "volumes_move_after")
+        for name in ("domains", "autoscale", "schedule", "volumes_per_slot", "volumes_move_after")
     },
 }
 """The Compose attribute for each field of a service's spec. The longest matching prefix of a path is used."""
@@ -56,10 +58,27 @@ def check_service(name: str, spec: ServiceSpec, project: Project, report: Report
         match problem.path:  # mounts are the only list of a spec that starts in the file's order
             case ("mounts", int(index), *_) if index < len(project.services[name].volumes):
                 steps = (*steps, index)
+            case ("domains", *rest):
+                field, steps = problem.path, (*steps, *rest)
             case _:
                 pass
         text = problem.text if steps and problem.path == field else str(problem)
         report.error(text, *project.place("services", name, *steps))
+    _check_domain_secrets(name, project, report)
+
+
+def _check_domain_secrets(name: str, project: Project, report: Report) -> None:
+    for index, attribute, key in secrets_of(project.services[name]):
+        place = project.place("services", name, "x-pyswarm", "domains", index, attribute)
+        if key not in project.secrets:
+            report.error(f'secret "{key}" is not defined: add it to the top-level "secrets"', *place)
+        elif attribute == "basic_auth" and not project.secrets[key].external:
+            content = project.contents["secret", key]
+            try:
+                if not content.missing:
+                    basic_auth_users(content.data)
+            except Invalid as error:
+                report.error(f'secret "{key}": {error}', *place)
 
 
 def check_volume(key: str, spec: VolumeSpec, project: Project, report: Report) -> None:

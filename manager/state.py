@@ -28,7 +28,7 @@ from pyswarm.objects import (
     kind_of,
     unique_name,
 )
-from pyswarm.specs import ClusterSpec, FileReference, TaskSpec
+from pyswarm.specs import ClusterSpec, FileReference, TaskSpec, domain_secrets
 from pyswarm.status.tasks import slot_key
 
 ObjectT = TypeVar("ObjectT", bound=Object)
@@ -113,6 +113,8 @@ class Tables:
         self.tasks_by_file = self._index(Task, lambda task: _files(task.spec))
         self.services_by_network = self._index(Service, lambda s: [n.target for n in s.spec.task.networks])
         self.services_by_secret = self._index(Service, lambda s: _ids(s.spec.task.container.secrets))
+        self.services_by_domain_secret = self._index(Service, lambda s: domain_secrets(s.spec))
+        self.services_with_domains = self._index(Service, lambda s: ("",) if s.spec.domains else ())
         self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
         self.services_by_volume = self._index(Service, lambda s: named_volumes(s.spec.task))
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
@@ -248,7 +250,13 @@ class View:
         return self._tables.services_by_network.get(network_id)
 
     def services_with_secret(self, secret_id: str) -> list[Service]:
-        return self._tables.services_by_secret.get(secret_id)
+        """Return the services that mount the secret, or use it for a domain."""
+        secret = self.get(Secret, secret_id)
+        routed = self._tables.services_by_domain_secret.get(secret.spec.name) if secret is not None else []
+        return list({s.id: s for s in (*self._tables.services_by_secret.get(secret_id), *routed)}.values())
+
+    def services_with_domains(self) -> list[Service]:
+        return self._tables.services_with_domains.get("")
 
     def services_with_config(self, config_id: str) -> list[Service]:
         return self._tables.services_by_config.get(config_id)

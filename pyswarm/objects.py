@@ -453,6 +453,8 @@ class Task(Message):
     """The dependencies that the task is held back for; `waiting_for` is its text."""
     failing_since: float = 0.0
     """When the first of the `backoff` consecutive failures happened; 0 outside a crash loop."""
+    proxied: bool = False
+    """Whether its service had domains when it was created, which attaches it to the ingress network."""
 
     @property
     def short_id(self) -> str:
@@ -1009,8 +1011,10 @@ class ProxyChallenge(Message):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProxyTable(Message):
-    """What a node's proxy serves: everything in a complete set of assignments, and the changes in a delta."""
+    """What a node's proxy serves, or the changes to it."""
 
+    complete: bool = False
+    """Whether this replaces the node's whole table."""
     services: tuple[ProxyService, ...] = ()
     certificates: tuple[ProxyCertificate, ...] = ()
     challenges: tuple[ProxyChallenge, ...] = ()

@@ -10,7 +10,7 @@ place, where the value is used."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field, replace
 from typing import Literal
 
@@ -526,6 +526,11 @@ class Route(Message):
         """Return the names of the secrets that the route uses."""
         return tuple(name for name in (self.certificate, self.key, self.basic_auth) if name)
 
+    def with_secrets(self, renamed: Callable[[str], str]) -> Route:
+        """Return the route with the name of each secret replaced by `renamed(name)`."""
+        names = {"certificate": self.certificate, "key": self.key, "basic_auth": self.basic_auth}
+        return replace(self, **{attribute: renamed(name) for attribute, name in names.items() if name})
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceSpec(Message):
@@ -558,6 +563,26 @@ class ServiceSpec(Message):
     """Marks the service as the record of a standalone container (`docker run`). It can be renamed, and Docker's clients
     do not see it as a service. With `remove`, it is deleted when its task exits."""
     domains: tuple[Route, ...] = ()
+
+
+def domain_secrets(spec: ServiceSpec) -> list[str]:
+    """Return the names of the secrets that a service's domains use."""
+    return list(dict.fromkeys(name for route in spec.domains for name in route.secrets))
+
+
+def overlapping_updates(spec: ServiceSpec, *, update: bool, rollback: bool) -> ServiceSpec:
+    """Apply the default order of a service with domains to its `update` and `rollback` settings: new tasks start first,
+    so that a task is always there to answer. A service that writes to a volume or bind mount is left unchanged."""
+    writes = any(mount.type != "tmpfs" and not mount.read_only for mount in spec.task.container.mounts)
+    if not spec.domains or writes:
+        return spec
+    chosen = {"update": (update, spec.update), "rollback": (rollback, spec.rollback)}
+    changes = {
+        name: replace(update_config(config), order="start-first")
+        for name, (wanted, config) in chosen.items()
+        if wanted
+    }
+    return replace(spec, **changes)
 
 
 def with_container(spec: ServiceSpec, **changes: object) -> ServiceSpec:

@@ -308,5 +308,6 @@ def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
         depends_on=(),
         cron=None,
         autoscale=None,
+        domains=(),
         stopped=False,
     )

@@ -47,6 +47,8 @@ def service(found: Service, networks: Mapping[str, Network], now: float) -> str:
     lines += _ports(found)
     if spec.endpoint.ports:
         lines[-1] += " "
+    if spec.domains:
+        lines += ["Domains:", *(f" {route.address}" for route in spec.domains)]
     lines += _healthcheck(spec.task.container.healthcheck)
     return "\n".join(lines) + "\n\n"
 

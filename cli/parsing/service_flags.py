@@ -14,7 +14,7 @@ import click
 
 from cli.commands.completion import complete
 from cli.lazy import Command, option_set
-from cli.parsing import values
+from cli.parsing import domains, values
 from cli.parsing.parameters import DURATION, Parsed
 from pyswarm.errors import Invalid
 from pyswarm.specs import (
@@ -26,12 +26,14 @@ from pyswarm.specs import (
     Placement,
     ResourceRequirements,
     RestartPolicy,
+    Route,
     ServiceMode,
     ServiceSpec,
     TaskSpec,
     UpdateConfig,
     attached,
     attachments,
+    overlapping_updates,
 )
 from pyswarm.validation import capabilities
 
@@ -65,6 +67,7 @@ LISTS = (
     _List("dns", "Set custom DNS servers"),
     _List("dns-option", "Set DNS options"),
     _List("dns-search", "Set custom DNS search domains"),
+    _List("domain", "Serve over HTTPS at a domain (HOST[/PATH][,port=N][,OPTION=VALUE...])"),
     _List("env", "Set environment variables", "-e"),
     _List("generic-resource", "User defined resources"),
     _List("group", "Set one or more supplementary user groups for the container"),
@@ -207,7 +210,8 @@ def update_options(command: Command) -> Command:
     """Add all options of `service update` to a command."""
     lists: list[Callable[[Any], Any]] = []
     for each in LISTS:
-        lists.append(each.option(f"--{each.name}-add", help=f"Add: {each.help}"))
+        aliases = ("--domain",) if each.name == "domain" else ()
+        lists.append(each.option(f"--{each.name}-add", *aliases, help=f"Add: {each.help}"))
         lists.append(each.option(f"--{each.name}-rm", help=f"Remove: {each.help}"))
     more = [
         click.option("--args", help="Service command args"),
@@ -249,7 +253,7 @@ def apply(
     flags = Flags(given)
     ids = network_ids or {}
     mode = _mode(spec.mode, flags)
-    return replace(
+    changed = replace(
         spec,
         name=flags["name"] or spec.name,
         labels=_labels(spec.labels, flags, "label"),
@@ -258,7 +262,23 @@ def apply(
         update=_update(spec.update, flags, "update"),
         rollback=_update(spec.rollback, flags, "rollback"),
         endpoint=_endpoint(spec.endpoint, flags),
+        domains=_domains(spec.domains, flags),
     )
+    if spec.domains:
+        return changed
+    update, rollback = (
+        config is None and flags[f"{kind}_order"] is None
+        for kind, config in (("update", spec.update), ("rollback", spec.rollback))
+    )
+    return overlapping_updates(changed, update=update, rollback=rollback)
+
+
+def _domains(routes: Sequence[Route], flags: Flags) -> tuple[Route, ...]:
+    removed = [domains.address(text) for text in flags.removing("domain")]
+    if unknown := sorted(set(removed) - {route.address for route in routes}):
+        raise Invalid(f"the service has no domain {unknown[0]}: see `pyswarm domain ls`")
+    added = [domains.route(text) for text in flags.adding("domain")]
+    return _merged(routes, added, removed, lambda route: route.address)
 
 
 def _run_once(task: TaskSpec, mode: ServiceMode, flags: Flags) -> TaskSpec:

@@ -78,7 +78,7 @@ def _env_file(path: str) -> list[str]:
     return [line for line in lines if line and not line.startswith("#")]
 
 
-def _fields(text: str, what: str) -> list[tuple[str, str | None]]:
+def csv_fields(text: str, what: str) -> list[tuple[str, str | None]]:
     """Split a CSV line of `key=value` pairs and bare keys."""
     rows = list(csv.reader([text]))
     if len(rows) != 1 or not rows[0]:
@@ -107,7 +107,7 @@ def mount(text: str) -> Mount:
     labels: dict[str, str] = {}
     options: dict[str, str] = {}
     driver = ""
-    for key, value in _fields(text, "mount"):
+    for key, value in csv_fields(text, "mount"):
         given = value or ""
         if key in ("readonly", "ro"):
             fields["read_only"] = boolean(value, key)
@@ -136,7 +136,7 @@ def mount(text: str) -> Mount:
     if driver or options:
         fields["volume_driver"] = Driver(name=driver, options=options)
     return _checked_mount(
-        Mount(volume_labels=labels, **fields), text, {key for key, _ in _fields(text, "mount")}
+        Mount(volume_labels=labels, **fields), text, {key for key, _ in csv_fields(text, "mount")}
     )
 
 
@@ -200,7 +200,7 @@ def references(entries: Sequence[str], kind: str) -> tuple[FileReference, ...]:
 
 
 def _reference(text: str, kind: str) -> FileReference:
-    fields = _fields(text, kind)
+    fields = csv_fields(text, kind)
     if len(fields) == 1 and fields[0][1] is None:
         name = next(iter(csv.reader([text])))[0]
         return FileReference(source_name=name, target=name)
@@ -226,7 +226,7 @@ def _reference(text: str, kind: str) -> FileReference:
 
 def network(text: str) -> NetworkAttachmentSpec:
     """Parse `--network NAME` or `--network name=NAME,alias=A,driver-opt=K=V,ip=ADDRESS`."""
-    fields = _fields(text, "network")
+    fields = csv_fields(text, "network")
     if all(value is None for _, value in fields):
         return NetworkAttachmentSpec(target=text)
     target = mac = ""
@@ -271,7 +271,7 @@ def _long_port(text: str) -> tuple[PortConfig, ...]:
     protocol: Any = "tcp"
     mode: Any = "ingress"
     more: dict[str, str] = {}
-    for key, value in _fields(text, "port"):
+    for key, value in csv_fields(text, "port"):
         if value is None:
             raise Invalid(f"invalid field {key!r} in port {text!r}: must be a key=value pair")
         if key == "protocol":

@@ -78,6 +78,7 @@ _SECONDS = frozenset(
         "window",
         "max_delay",
         "progress_deadline",
+        "timeout",
         "starting_deadline",
         "cooldown",
         "volumes_move_after",

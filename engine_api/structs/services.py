@@ -74,6 +74,7 @@ _SERVICE_EXTRA = (
     ("volumes_per_slot", "VolumesPerSlot"),
     ("volumes_move_after", "VolumesMoveAfter"),
     ("rebalance", "Rebalance"),
+    ("domains", "Domains"),
     ("stopped", "Stopped"),
     ("standalone", "Standalone"),
 )

@@ -24,6 +24,7 @@ from manager.allocator.ports import (
     LAST_AUTOMATIC_PORT,
     answers,
     apart,
+    needs_ingress,
     publishes,
     still_wanted,
 )
@@ -231,7 +232,7 @@ class Allocator:
         for network in allocated:
             services.update((service.id, None) for service in work.view.services_on_network(network.id))
         if any(network.spec.ingress for network in allocated):
-            services.update((s.id, None) for s in work.view.services() if publishes(s.spec.endpoint.ports))
+            services.update((s.id, None) for s in work.view.services() if needs_ingress(s.spec))
 
     def _plan_services(self, work: _Round, service_ids: Iterable[str]) -> None:
         services = _oldest_first([s for id in service_ids if (s := work.service(id)) is not None])
@@ -304,9 +305,9 @@ class Allocator:
 
     def _allocate_endpoint(self, work: _Round, service: Service) -> Endpoint:
         spec = service.spec
-        if publishes(spec.endpoint.ports) and work.ingress() is None:
+        if needs_ingress(spec) and work.ingress() is None:
             raise _NotYet(
-                "there is no ingress network for the published ports: "
+                f"there is no ingress network for the {'domains' if spec.domains else 'published ports'}: "
                 "create one with `pyswarm network create --ingress ingress`"
             )
         endpoint = service.endpoint if service.endpoint is not None else Endpoint()
@@ -418,7 +419,7 @@ class Allocator:
         if service is not None and service.endpoint is not None:
             endpoint = EndpointSpec(mode=service.endpoint.spec.mode, ports=service.endpoint.ports)
         wishes = [] if _no_networks(task.spec) else list(task.spec.networks)
-        ingress = work.ingress() if publishes(endpoint.ports) else None
+        ingress = work.ingress() if task.proxied or publishes(endpoint.ports) else None
         if ingress is not None and not _no_networks(task.spec):
             wishes.append(NetworkAttachmentSpec(target=ingress.id))
         status = replace(

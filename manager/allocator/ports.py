@@ -9,7 +9,7 @@ from dataclasses import replace
 from manager.state import View
 from pyswarm.errors import Conflict
 from pyswarm.objects import Endpoint, Service
-from pyswarm.specs import EndpointSpec, PortConfig
+from pyswarm.specs import EndpointSpec, PortConfig, ServiceSpec
 
 FIRST_AUTOMATIC_PORT = 30000
 LAST_AUTOMATIC_PORT = 32767
@@ -18,6 +18,11 @@ LAST_AUTOMATIC_PORT = 32767
 def publishes(ports: Iterable[PortConfig]) -> bool:
     """Return whether any of the ports is published in ingress mode."""
     return any(port.publish_mode == "ingress" for port in ports)
+
+
+def needs_ingress(spec: ServiceSpec) -> bool:
+    """Return whether the service's tasks are reached over the ingress network."""
+    return bool(spec.domains) or publishes(spec.endpoint.ports)
 
 
 def clash(one: PortConfig, other: PortConfig) -> bool:

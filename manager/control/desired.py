@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from manager.allocator import check_ports
 from manager.control import query
+from manager.control.domains import check_domains
 from manager.orchestrator.jobs_state import busy
 from manager.planner import Transaction
 from manager.state import View
@@ -30,6 +31,7 @@ from pyswarm.specs import (
     FileReference,
     NetworkAttachmentSpec,
     ServiceSpec,
+    domain_secrets,
 )
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
@@ -51,6 +53,8 @@ def resolved(view: View, spec: ServiceSpec) -> ServiceSpec:
     secrets = _resolve_files(view, Secret, container.secrets, missing)
     configs = _resolve_files(view, Config, container.configs, missing)
     networks = _resolve_networks(view, spec, missing)
+    unknown = (name for name in domain_secrets(spec) if view.by_name(Secret, name) is None)
+    missing += [f"secret {name} not found: create it first" for name in unknown]
     if missing:
         raise NotFound(f"service {spec.name}: " + "; ".join(missing))
     container = replace(container, secrets=secrets, configs=configs)
@@ -106,11 +110,17 @@ class StillThere(Conflict):
         return found is None or not found.pending_delete
 
 
+def check_addresses(view: View, service: Service) -> None:
+    """Raise Conflict if another service has one of this service's published ports or domains."""
+    check_ports(view, service)
+    check_domains(view, service)
+
+
 def create_service(tx: Transaction, spec: ServiceSpec, id: str = "") -> Service:
     """Create a service. Raises Conflict if its name or a published port is taken. `id` makes a repeated request
     idempotent."""
     service = new_service(tx, spec, id)
-    check_ports(tx.view, service)
+    check_addresses(tx.view, service)
     return service
 
 
@@ -131,7 +141,7 @@ def update_service(tx: Transaction, service: Service, spec: ServiceSpec, *, forc
     if changed is service:
         changed = replace(service, same_updates=service.same_updates + 1)
         tx.put(changed)
-    check_ports(tx.view, changed)
+    check_addresses(tx.view, changed)
     return changed
 
 
@@ -230,7 +240,7 @@ def rollback_service(tx: Transaction, service: Service) -> Service:
     update = with_update_reason(update, reason(Code.ROLLBACK_REQUESTED), None, tx.now)
     update = replace(update, rollback_reason=update.reason)
     changed = _respecified(tx, service, resolved(tx.view, service.previous_spec), update)
-    check_ports(tx.view, changed)
+    check_addresses(tx.view, changed)
     return changed
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from manager.allocator import publishes
+from manager.allocator import needs_ingress
 from manager.control import query
 from manager.control.desired import DEFAULT_NETWORK
 from manager.control.nodes import remove_node
@@ -55,7 +55,7 @@ def remove(tx: Transaction, kind: Kind, ref: str, *, force: bool) -> None:
 def users_of(view: View, obj: Object) -> list[str]:
     match obj:
         case Network(spec=NetworkSpec(ingress=True)):
-            services: Iterable[Service] = (s for s in view.services() if publishes(s.spec.endpoint.ports))
+            services: Iterable[Service] = (s for s in view.services() if needs_ingress(s.spec))
         case Network():
             services = view.services_on_network(obj.id)
         case Secret():

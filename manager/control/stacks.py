@@ -6,10 +6,16 @@ import hashlib
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from manager.allocator import check_ports
 from manager.control import query
 from manager.control.data_warnings import data_warnings
-from manager.control.desired import StillThere, changed_service, check_free, new_service, update_labels
+from manager.control.desired import (
+    StillThere,
+    changed_service,
+    check_addresses,
+    check_free,
+    new_service,
+    update_labels,
+)
 from manager.control.removal import users_of
 from manager.control.retry import retry_failed
 from manager.control.sockets import notes_on_sockets
@@ -38,6 +44,7 @@ from pyswarm.specs import (
     SecretSpec,
     ServiceSpec,
     VolumeSpec,
+    domain_secrets,
     with_container,
 )
 from pyswarm.validation import validate, volume_groups
@@ -242,7 +249,7 @@ def _port_problems(view: View, services: Iterable[Service]) -> list[str]:
     problems: list[str] = []
     for service in services:
         try:
-            check_ports(view, service)
+            check_addresses(view, service)
         except Conflict as error:
             problems.append(str(error))
     return problems
@@ -269,7 +276,9 @@ def _referenced(view: View) -> set[str]:
         spec for s in view.services() if not s.pending_delete for spec in (s.spec, s.previous_spec) if spec
     ]
     containers = [spec.task.container for spec in specs]
-    return {file.source_id for c in containers for file in (*c.secrets, *c.configs)}
+    routed = (view.by_name(Secret, name) for spec in specs for name in domain_secrets(spec))
+    mounted = {file.source_id for c in containers for file in (*c.secrets, *c.configs)}
+    return mounted | {secret.id for secret in routed if secret is not None}
 
 
 def _without_networks(spec: ServiceSpec, refused: Collection[str]) -> ServiceSpec:
@@ -295,6 +304,8 @@ def _renamed(spec: ServiceSpec, names: Mapping[tuple[Kind, str], str]) -> Servic
             for f in files
         )
 
+    domains = (route.with_secrets(lambda name: names.get(("secret", name), name)) for route in spec.domains)
+    spec = replace(spec, domains=tuple(domains))
     container = spec.task.container
     return with_container(
         spec, secrets=rename("secret", container.secrets), configs=rename("config", container.configs)

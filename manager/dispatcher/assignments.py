@@ -7,7 +7,7 @@ the changes in a network and not on its size."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from manager.dispatcher.members import ingress_network, serves_ingress
@@ -25,6 +25,7 @@ from pyswarm.objects import (
     NetworkTable,
     Node,
     NodeState,
+    ProxyTable,
     Secret,
     Service,
     Task,
@@ -48,6 +49,8 @@ class _NodeState:
     """The version number of each network's table."""
     ingress: int | None
     """The version number of the ingress table, or None if the node does not serve ingress ports."""
+    proxy: bool
+    """Whether the node runs a proxy, and so has the proxy table."""
 
 
 def assignments_for(view: View, node_id: str) -> Assignments:
@@ -60,10 +63,11 @@ def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
     tasks = _tasks_of(view, node_id)
     needs = needs_of(view, tasks.values())
     ingress = tables.ingress.number if serves_ingress(view, view.get(Node, node_id)) else None
-    if ingress is not None and tables.ingress:
+    proxy = ingress is not None and bool(tables.proxy)
+    if proxy or (ingress is not None and tables.ingress):
         needs.networks[tables.ingress.network_id] = None
     found = {id: table for id in sorted(needs.networks) if (table := tables.network(view, id)) is not None}
-    return _NodeState(tasks, needs, {id: table.number for id, table in found.items()}, ingress)
+    return _NodeState(tasks, needs, {id: table.number for id, table in found.items()}, ingress, proxy)
 
 
 def _tasks_of(view: View, node_id: str) -> dict[str, Task]:
@@ -82,6 +86,7 @@ def _complete(now: _NodeState, tables: Tables) -> Assignments:
         volumes=tuple(now.needs.volumes[id] for id in sorted(now.needs.volumes)),
         networks=tuple(tables.networks[id].value for id in now.networks),
         ingress=tables.ingress.value if now.ingress is not None else (),
+        proxy=tables.proxy.value if now.proxy else None,
     )
 
 
@@ -108,8 +113,13 @@ def _delta(before: _NodeState, now: _NodeState, tables: Tables) -> Assignments |
         removed_configs=_gone(before.needs.configs, now.needs.configs),
         removed_volumes=_gone(before.needs.volumes, now.needs.volumes),
         removed_networks=_gone(before.networks, now.networks),
+        proxy=None if before.proxy == now.proxy else _whole_proxy_table(now, tables),
     )
     return None if delta == _NOTHING else delta
+
+
+def _whole_proxy_table(now: _NodeState, tables: Tables) -> ProxyTable:
+    return tables.proxy.value if now.proxy else ProxyTable(complete=True)
 
 
 def _table_changes(
@@ -221,6 +231,7 @@ class Tracker:
             self._forget_changes()
             self._all_nodes = True
             self._tables.ingress.replace(IngressTable(view))
+            self._tables.proxy.note_all(view)
             for network_id, table in list(self._tables.networks.items()):
                 network = view.get(Network, network_id)
                 if network is None:
@@ -247,6 +258,8 @@ class Tracker:
     def changed(self, change: Changed) -> None:
         """Note a committed change."""
         obj = change.obj
+        if self._tables is not None:
+            self._tables.proxy.note(change)
         if isinstance(obj, Task):
             self._task_changed(change)
         elif isinstance(obj, Service):
@@ -309,6 +322,8 @@ class Tracker:
         renewed = self._update_tables(view, tables)
         had_ports, former = bool(tables.ingress), tables.ingress.number
         self._update_ingress(view, tables)
+        had_domains, proxy = bool(tables.proxy), tables.proxy.renew(view)
+        self._all_nodes = self._all_nodes or had_domains != bool(tables.proxy)
         nodes = dict(self._nodes)
         if self._needed:
             nodes.update((id, None) for id, known in self._sent.items() if self._uses_changed(known))
@@ -320,14 +335,24 @@ class Tracker:
             others.update((id, None) for id, known in self._sent.items() if known.ingress is not None)
         for node_id in sorted(id for id in others if id not in nodes):
             deltas[node_id] = self._tables_only(node_id, renewed, tables)
+        if proxy is not None:
+            self._add_proxy_change(deltas, proxy)
         self._forget_changes()
         return deltas
+
+    def _add_proxy_change(self, deltas: dict[str, Assignments], change: ProxyTable) -> None:
+        """Send the change to every node with a proxy, unless it is getting the whole table."""
+        for node_id, known in self._told.items():
+            delta = deltas.get(node_id, _NOTHING)
+            if known.proxy and delta.proxy is None:
+                deltas[node_id] = replace(delta, proxy=change)
 
     def _note_moved_nodes(self, view: View, tables: Tables) -> None:
         """Mark the tasks of nodes whose VXLAN endpoint has changed."""
         for node_id in self._moved_nodes:
             for task in view.tasks_of_node(node_id):
                 self._note_member(task)
+                tables.proxy.note_task(task)
         if self._moved_nodes and tables.ingress.network_id:
             self._networks[tables.ingress.network_id] = None
 
@@ -357,6 +382,7 @@ class Tracker:
         if (network.id if network is not None else "") != tables.ingress.network_id:
             self._all_nodes = True
             tables.ingress.replace(IngressTable(view))
+            tables.proxy.note_all(view)
         else:
             tables.ingress.renew(view, self._services)
 

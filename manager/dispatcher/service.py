@@ -22,6 +22,7 @@ from manager.dispatcher.broker import LogBroker
 from manager.dispatcher.docker_socket import DockerSocket
 from manager.dispatcher.draining import ConnectionDraining
 from manager.dispatcher.images import ImageRelay
+from manager.dispatcher.proxy_table import unsealed
 from manager.dispatcher.records import mark_down, mark_left, mark_restarting, redescribe, register, report
 from manager.dispatcher.usage_history import Figures
 from manager.keys.trust import trust_of
@@ -377,6 +378,8 @@ class Dispatcher:
 
     def _opened(self, assignments: Assignments) -> Assignments:
         """Return the assignments with their secrets decrypted, for the node that may read them."""
+        if assignments.proxy is not None:
+            assignments = replace(assignments, proxy=unsealed(assignments.proxy, self._unseal))
         if not assignments.secrets:
             return assignments
         secrets = [

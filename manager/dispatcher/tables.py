@@ -14,6 +14,7 @@ from manager.dispatcher.members import (
     node_addresses,
     service_entries,
 )
+from manager.dispatcher.proxy_table import ProxyTracker
 from manager.state import View
 from pyswarm.objects import (
     IngressChange,
@@ -259,6 +260,7 @@ class Tables:
     def __init__(self, view: View) -> None:
         self.networks: dict[str, MemberTable] = {}
         self.ingress = IngressTable(view)
+        self.proxy = ProxyTracker(view)
 
     def network(self, view: View, network_id: str) -> MemberTable | None:
         table = self.networks.get(network_id)

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Config, Secret, Service, Task, alive
-from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec
+from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, domain_secrets
 
 _File = TypeVar("_File", bound=Secret | Config)
 
@@ -23,13 +23,13 @@ class VersionCollector:
         if isinstance(obj, (Secret, Config)):
             return _siblings(view, obj) if after is not None and before is None else ()
         if isinstance(before, Service):
-            if isinstance(after, Service) and _references(after) == _references(before):
+            if isinstance(after, Service) and _references(view, after) == _references(view, before):
                 return ()
-            return _references(before)
+            return _references(view, before)
         if isinstance(before, Task) and alive(before.status.state):
             if isinstance(after, Task) and alive(after.status.state):
                 return ()
-            return _of_spec(ServiceSpec(task=before.spec))
+            return _of_spec(view, ServiceSpec(task=before.spec))
         return ()
 
     def everything(self, view: View) -> Iterable[Key]:
@@ -49,18 +49,20 @@ def _key(obj: Secret | Config) -> Key:
     return ("secret" if isinstance(obj, Secret) else "config", obj.id)
 
 
-def _of_spec(spec: ServiceSpec | None) -> list[Key]:
+def _of_spec(view: View, spec: ServiceSpec | None) -> list[Key]:
     if spec is None:
         return []
     container = spec.task.container
+    routed = (view.by_name(Secret, name) for name in domain_secrets(spec))
     return [
+        *(_key(secret) for secret in routed if secret is not None),
         *(("secret", reference.source_id) for reference in container.secrets),
         *(("config", reference.source_id) for reference in container.configs),
     ]
 
 
-def _references(service: Service) -> list[Key]:
-    return [*_of_spec(service.spec), *_of_spec(service.previous_spec)]
+def _references(view: View, service: Service) -> list[Key]:
+    return [*_of_spec(view, service.spec), *_of_spec(view, service.previous_spec)]
 
 
 def base_name(obj: Secret | Config) -> str:
@@ -97,6 +99,6 @@ def in_use(view: View, obj: Secret | Config) -> bool:
     """Return whether a service, its previous spec, or a task that has not exited refers to the object."""
     key = _key(obj)
     users = view.services_with_secret if isinstance(obj, Secret) else view.services_with_config
-    if users(obj.id) or any(key in _of_spec(s.previous_spec) for s in view.services()):
+    if users(obj.id) or any(key in _of_spec(view, s.previous_spec) for s in view.services()):
         return True
     return any(alive(task.status.state) for task in view.tasks_with_file(obj.id))

@@ -55,6 +55,7 @@ def blank_task(view: View, service: Service, *, slot: int, node_id: str) -> Task
         desired_state=TaskState.READY,
         slot_volumes=service.spec.volumes_per_slot,
         layer=service.id if service.spec.standalone else "",
+        proxied=bool(service.spec.domains),
     )
 
 

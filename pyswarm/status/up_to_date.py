@@ -113,7 +113,12 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
         ours == said
         and task.slot_volumes == spec.volumes_per_slot
         and _same_host_ports(task.endpoint.ports, spec.endpoint.ports)
+        and (not spec.domains or _on_ingress_network(task))
     )
+
+
+def _on_ingress_network(task: Task) -> bool:
+    return task.proxied or any(port.publish_mode == "ingress" for port in task.endpoint.ports)
 
 
 def _same_host_ports(have: tuple[PortConfig, ...], want: tuple[PortConfig, ...]) -> bool:

@@ -1273,7 +1273,7 @@ class TaskStatus(_message.Message):
     def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since")
+    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied")
     class ServiceLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1308,6 +1308,7 @@ class Task(_message.Message):
     ROLLOUT_FIELD_NUMBER: _ClassVar[int]
     WAITING_REASON_FIELD_NUMBER: _ClassVar[int]
     FAILING_SINCE_FIELD_NUMBER: _ClassVar[int]
+    PROXIED_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -1335,7 +1336,8 @@ class Task(_message.Message):
     rollout: str
     waiting_reason: Reason
     failing_since: float
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ...) -> None: ...
+    proxied: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ...) -> None: ...
 
 class AllocatedPool(_message.Message):
     __slots__ = ("subnet", "gateway")
@@ -1852,20 +1854,22 @@ class ProxyChallenge(_message.Message):
     def __init__(self, token: _Optional[str] = ..., answer: _Optional[str] = ...) -> None: ...
 
 class ProxyTable(_message.Message):
-    __slots__ = ("services", "certificates", "challenges", "removed_services", "removed_certificates", "removed_challenges")
+    __slots__ = ("complete", "services", "certificates", "challenges", "removed_services", "removed_certificates", "removed_challenges")
+    COMPLETE_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     CHALLENGES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_SERVICES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     REMOVED_CHALLENGES_FIELD_NUMBER: _ClassVar[int]
+    complete: bool
     services: _containers.RepeatedCompositeFieldContainer[ProxyService]
     certificates: _containers.RepeatedCompositeFieldContainer[ProxyCertificate]
     challenges: _containers.RepeatedCompositeFieldContainer[ProxyChallenge]
     removed_services: _containers.RepeatedScalarFieldContainer[str]
     removed_certificates: _containers.RepeatedScalarFieldContainer[str]
     removed_challenges: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, services: _Optional[_Iterable[_Union[ProxyService, _Mapping]]] = ..., certificates: _Optional[_Iterable[_Union[ProxyCertificate, _Mapping]]] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., removed_certificates: _Optional[_Iterable[str]] = ..., removed_challenges: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, complete: _Optional[bool] = ..., services: _Optional[_Iterable[_Union[ProxyService, _Mapping]]] = ..., certificates: _Optional[_Iterable[_Union[ProxyCertificate, _Mapping]]] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., removed_certificates: _Optional[_Iterable[str]] = ..., removed_challenges: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RouteTraffic(_message.Message):
     __slots__ = ("service_id", "host", "path", "requests", "client_errors", "errors", "latency")

@@ -34,7 +34,7 @@ from pyswarm.specs import (
     VolumeSpec,
 )
 from pyswarm.status.tasks import JOB_KINDS
-from pyswarm.validation import lan_networks, templating
+from pyswarm.validation import domains, lan_networks, templating
 from pyswarm.validation.capabilities import canonical
 from pyswarm.validation.constraints import parse_all
 from pyswarm.validation.log_drivers import problem as log_problem
@@ -279,6 +279,7 @@ def _service(spec: ServiceSpec) -> Problems:
     yield from _mode(spec)
     yield from _updates(spec)
     yield from _endpoint(spec)
+    yield from domains.invalid_fields(spec)
     yield from _attachments(spec.task)
     if any(d.service == spec.name for d in spec.depends_on):
         yield FieldProblem(("depends_on",), f"{spec.name} cannot depend on itself")

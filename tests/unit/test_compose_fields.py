@@ -41,7 +41,7 @@ ROOT = Path(__file__).parents[2]
 REST: dict[str, Any] = {
     "networks": {"n": {}},
     "volumes": {"n": {}},
-    "secrets": {"n": {"content": "s"}},
+    "secrets": {"n": {"content": "s"}, "users": {"content": "ann:$$6$$salt$$hash"}},
     "configs": {"n": {"content": "c"}},
 }
 """What a service may refer to; so is the service `n`."""
@@ -72,6 +72,10 @@ EXAMPLES: dict[str, Any] = {
     "userns_mode": "host",
     "x-pyswarm.autoscale.cpu": "70%",
     "x-pyswarm.autoscale.memory": "70%",
+    "x-pyswarm.domains.*.allow": ["192.0.2.0/24"],
+    "x-pyswarm.domains.*.basic_auth": "users",
+    "x-pyswarm.domains.*.https_redirect": False,
+    "x-pyswarm.domains.*.redirect": "example.com",
     "x-pyswarm.schedule.cron": "0 3 * * *",
     "x-pyswarm.schedule.schedule": "0 3 * * *",
     "x-pyswarm.schedule.time_zone": "Europe/Oslo",
@@ -91,6 +95,7 @@ BESIDE: dict[str, dict[str, Any]] = {
         f"x-pyswarm.schedule.{each}": {"cron": "0 4 * * *"}
         for each in ("time_zone", "concurrency", "history")
     },
+    "x-pyswarm.domains.*.key": {"certificate": "users"},
     "x-pyswarm.schedule.starting_deadline": {"cron": "0 4 * * *"},
     "x-pyswarm.volumes_move_after": {"volumes_per_slot": True},
 }

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 
 from manager.control.auth import privileges
 from manager.control.desired import DEFAULT_NETWORK
+from manager.control.domains import services_at
 from manager.control.query import labels_of
 from manager.orchestrator.volume_replication import meant_for_backups
 from manager.state import Changed, View, named_volumes
@@ -213,6 +214,8 @@ class Access:
         """Check a service change. If an administrator gave the service privileges, an operator may scale and stop it,
         but not change what it runs."""
         self._judge_ports(view, before, after)
+        if not self.may("operator"):
+            _judge_domains(view, before, after)
         if isinstance(before, Service) and _run(before.spec) == _run(after.spec):
             return
         self._refuse(f"service {after.spec.name}", privileges.of_task(after.spec.task))
@@ -227,15 +230,34 @@ class Access:
             )
 
 
+def _judge_domains(view: View, before: Object | None, after: Service) -> None:
+    """Raise PermissionDenied if a new or changed route is on another stack's host, or uses its secrets."""
+    spec, stack = after.spec, stack_of(after)
+    known = before.spec.domains if isinstance(before, Service) else ()
+    for route in (route for route in spec.domains if route not in known):
+        _judge_owners(spec, filter(None, (view.by_name(Secret, name) for name in route.secrets)), stack)
+        if route.address in (each.address for each in known):
+            continue
+        if any(stack_of(other) != stack for other in services_at(view, route.host)):
+            raise PermissionDenied(
+                f"service {spec.name} may not use the domain {route.host}, which a service outside stack "
+                f"{stack} uses: sharing a domain requires the operator role for the whole cluster"
+            )
+
+
+def _judge_owners(spec: ServiceSpec, used: Iterable[Object], stack: str) -> None:
+    for obj in used:
+        if stack_of(obj) != stack and not _lent(obj, stack):
+            raise PermissionDenied(
+                f"service {spec.name} may not use {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: "
+                f"an administrator can lend it with the label {LENT_TO}={stack}"
+            )
+
+
 def _judge_uses(view: View, spec: ServiceSpec, stack: str) -> None:
     """Raise PermissionDenied if a service uses objects outside its stack."""
     refused, container = f"service {spec.name} may not use", spec.task.container
-    for obj in _used(view, spec):
-        if stack_of(obj) != stack and not _lent(obj, stack):
-            raise PermissionDenied(
-                f"{refused} {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: an administrator "
-                f"can lend it with the label {LENT_TO}={stack}"
-            )
+    _judge_owners(spec, _used(view, spec), stack)
     for name in _unknown_volumes(view, spec):
         if not name.startswith(f"{stack}_"):
             raise PermissionDenied(

@@ -1,0 +1,70 @@
+"""Parses the `--domain` flag of `service create` and `service update`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from cli.parsing import values
+from pyswarm.docker.time_parsing import duration
+from pyswarm.errors import Invalid
+from pyswarm.specs import Route
+from pyswarm.validation.domains import redirect_url, split_address
+
+_TEXTS = ("protocol", "tls", "certificate", "key", "basic-auth")
+_SWITCHES = ("strip-prefix", "https-redirect", "sticky")
+_HEADERS = ("request-header", "response-header")
+_KEYS = (
+    "host",
+    "path",
+    "port",
+    "redirect",
+    "max-body-size",
+    "timeout",
+    "allow",
+    *_TEXTS,
+    *_SWITCHES,
+    *_HEADERS,
+)
+
+
+def address(text: str) -> str:
+    """Return the canonical form of `HOST[/PATH]`, as `Route.address` has it."""
+    host, path = split_address(text)
+    return Route(host=host, path=path).address
+
+
+def route(text: str) -> Route:
+    """Parse `shop.example.com/api,port=8080,strip-prefix`. The first field may also be written `host=...`."""
+    first, _, _ = text.partition(",")
+    fields: dict[str, Any] = {}  # `Any`: the values of Route's fields, which the managers validate
+    for key, value in values.csv_fields(text if "=" in first else f"host={text}", "domain"):
+        _set(fields, key.replace("_", "-"), value)
+    if "host" not in fields:
+        raise Invalid(f"invalid domain {text!r}: start with its host name")
+    host, path = split_address(fields.pop("host"), fields.pop("path", ""))
+    fields.setdefault("tls", "secret" if "certificate" in fields else "auto")
+    return Route(host=host, path=path, **fields)
+
+
+def _set(fields: dict[str, Any], key: str, value: str | None) -> None:
+    name = key.replace("-", "_")
+    if key not in _KEYS:
+        raise Invalid(f"unknown domain option {key!r}: use {', '.join(_KEYS)}")
+    if key in _SWITCHES:
+        fields[name] = values.boolean(value, key)
+    elif not value:
+        raise Invalid(f"domain option {key} needs a value: write {key}=VALUE")
+    elif key in _HEADERS:
+        header, _, content = value.partition(":")
+        fields.setdefault(f"{name}s", {})[header.strip()] = content.strip()
+    elif key == "allow":
+        fields[name] = (*fields.get(name, ()), value)
+    else:
+        parse = {"port": _port, "redirect": redirect_url, "max-body-size": values.size, "timeout": duration}
+        fields[name] = parse.get(key, str)(value)
+
+
+def _port(text: str) -> int:
+    if not text.isdecimal() or not 0 < int(text) < 65536:
+        raise Invalid(f"invalid domain port {text!r}: use 1 to 65535")
+    return int(text)

@@ -1,0 +1,47 @@
+"""Converts a service's `x-pyswarm.domains` to routes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Literal, cast
+
+from compose import model
+from pyswarm.specs import Route, TlsMode
+from pyswarm.validation.domains import redirect_url, split_address
+
+
+def secrets_of(service: model.Service) -> Iterator[tuple[int, str, str]]:
+    """Yield the position, attribute and key of each secret that the service's domains name."""
+    for index, domain in enumerate(service.pyswarm.domains if service.pyswarm is not None else ()):
+        named = {"certificate": domain.certificate, "key": domain.key, "basic_auth": domain.basic_auth}
+        yield from ((index, attribute, key) for attribute, key in named.items() if key)
+
+
+def route(domain: model.Domain, service: model.Service, secret_name: Callable[[str], str]) -> Route:
+    """Convert one entry. `secret_name` returns the cluster's name for a secret of the file."""
+    host, path = split_address(domain.host, domain.path)
+    return Route(
+        host=host,
+        path=path,
+        port=domain.port or _exposed(service),
+        protocol=cast(Literal["http", "h2c"], domain.protocol or "http"),  # the schema's enum
+        strip_prefix=domain.strip_prefix,
+        redirect=redirect_url(domain.redirect),
+        tls=cast(TlsMode, domain.tls or ("secret" if domain.certificate else "auto")),  # likewise
+        https_redirect=domain.https_redirect,
+        certificate=domain.certificate,
+        key=domain.key,
+        max_body_size=domain.max_body_size,
+        timeout=domain.timeout,
+        request_headers=domain.request_headers,
+        response_headers=domain.response_headers,
+        sticky=domain.sticky,
+        basic_auth=domain.basic_auth,
+        allow=tuple(domain.allow),
+    ).with_secrets(secret_name)
+
+
+def _exposed(service: model.Service) -> int:
+    """Return the first single TCP port under `expose`, or 0."""
+    ports = (entry.removesuffix("/tcp") for entry in service.expose)
+    return next((int(port) for port in ports if port.isdecimal()), 0)

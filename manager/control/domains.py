@@ -1,0 +1,51 @@
+"""Checks a service's domains against those of the other services."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from manager.state import View
+from pyswarm.errors import Conflict
+from pyswarm.objects import Service
+from pyswarm.specs import ServiceSpec
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT, hosts_overlap
+
+
+def check_domains(view: View, service: Service) -> None:
+    """Raise Conflict if another service has one of this service's addresses, or if the proxy's ports would also be
+    published. Call it after all of a request's changes are staged, so that a domain can move between services."""
+    spec = service.spec
+    if not spec.domains and not _proxy_port(spec):
+        return
+    addresses = {route.address for route in spec.domains}
+    for other in _services(view):
+        taken = (route.address for route in other.spec.domains if route.address in addresses)
+        if other.id != service.id and (address := next(taken, "")):
+            raise Conflict(
+                f"service {spec.name}: domain {address} is already used by service {other.spec.name}: "
+                "use another host or path, or remove it there first"
+            )
+        for routed, published in ((spec, other.spec), (other.spec, spec)):
+            if routed.domains and (port := _proxy_port(published)):
+                raise Conflict(
+                    f"service {published.name} publishes port {port}, which every node's proxy needs for the "
+                    f"domain {routed.domains[0].host} of service {routed.name}: publish another port, or give "
+                    f"{published.name} a domain instead"
+                )
+
+
+def services_at(view: View, host: str) -> Iterator[Service]:
+    """Yield the services that get some of the requests for a host, which may be a wildcard."""
+    for service in view.services_with_domains():
+        if not service.pending_delete and any(hosts_overlap(host, r.host) for r in service.spec.domains):
+            yield service
+
+
+def _services(view: View) -> Iterator[Service]:
+    return (service for service in view.services() if not service.pending_delete)
+
+
+def _proxy_port(spec: ServiceSpec) -> int:
+    """Return a port of the proxy that the service publishes on every node, or 0."""
+    everywhere = (p for p in spec.endpoint.ports if p.publish_mode == "ingress" and p.protocol == "tcp")
+    return next((p.published_port for p in everywhere if p.published_port in (HTTP_PORT, HTTPS_PORT)), 0)

@@ -1,0 +1,154 @@
+"""Computes what the nodes' proxies serve, and keeps that table up to date service by service. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from typing import TypeVar
+
+from manager.dispatcher.members import ingress_network, ingress_target
+from manager.state import Changed, View
+from pyswarm.objects import (
+    ProxyCertificate,
+    ProxyChallenge,
+    ProxyService,
+    ProxyTable,
+    ProxyTarget,
+    Secret,
+    Service,
+    Task,
+)
+from pyswarm.validation.domains import HTTP_PORT
+
+T = TypeVar("T")
+
+
+def proxy_service(view: View, service: Service, network_id: str) -> ProxyService:
+    """Return the service's routes and healthy tasks. `network_id` is the ingress network's."""
+    targets = (
+        ProxyTarget(task_id=task.id, address=target.address, port=default_port(service, task))
+        for task in view.tasks_of_service(service.id)
+        if (target := ingress_target(view, task, network_id)) is not None
+    )
+    passwords = sorted({route.basic_auth for route in service.spec.domains if route.basic_auth})
+    return ProxyService(
+        service_id=service.id,
+        name=service.spec.name,
+        routes=service.spec.domains,
+        targets=tuple(sorted(targets, key=lambda target: target.task_id)),
+        secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
+    )
+
+
+def default_port(service: Service, task: Task) -> int:
+    """Return the task's port for routes that name none."""
+    published = (port.target_port for port in service.spec.endpoint.ports if port.protocol == "tcp")
+    return next(published, 0) or next(iter(task.status.image_ports), HTTP_PORT)
+
+
+def unsealed(table: ProxyTable, unseal: Callable[[bytes], bytes]) -> ProxyTable:
+    """Return the table with its private keys and passwords decrypted."""
+
+    def opened(secret: Secret) -> Secret:
+        return replace(secret, spec=replace(secret.spec, data=unseal(secret.spec.data)))
+
+    return replace(
+        table,
+        services=tuple(replace(each, secrets=tuple(map(opened, each.secrets))) for each in table.services),
+        certificates=tuple(replace(each, key=unseal(each.key)) for each in table.certificates),
+    )
+
+
+class ProxyTracker:
+    """The table that all proxies get. Call `note` with each committed change, then `renew`."""
+
+    def __init__(self, view: View) -> None:
+        self._services: dict[str, ProxyService] = {}
+        self._certificates: dict[str, ProxyCertificate] = {}
+        self._challenges: dict[str, ProxyChallenge] = {}
+        self._stale: set[str] = set()
+        """The ids of the services to read again."""
+        self._stale_tls = False
+        self.note_all(view)
+        self.renew(view)
+
+    def __bool__(self) -> bool:
+        """Return whether any service has a domain."""
+        return bool(self._services)
+
+    def note(self, change: Changed) -> None:
+        if isinstance(change.obj, Task):
+            self.note_task(change.obj)
+            return
+        if any(service is not None and service.spec.domains for service in change.of(Service)):
+            self._stale.add(change.obj.id)
+        elif isinstance(change.obj, Service):
+            return
+        self._stale_tls = True
+
+    def note_task(self, task: Task) -> None:
+        if task.service_id in self._services:
+            self._stale.add(task.service_id)
+
+    def note_all(self, view: View) -> None:
+        self._stale.update(self._services, (service.id for service in view.services_with_domains()))
+        self._stale_tls = True
+
+    def renew(self, view: View) -> ProxyTable | None:
+        """Read what has changed from the view. Returns the difference, or None if there is none."""
+        services, removed_services = _update(self._services, self._read_services(view), self._stale)
+        change = ProxyTable(services=services, removed_services=removed_services)
+        if self._stale_tls:
+            change = self._renew_tls(view, change)
+        self._stale, self._stale_tls = set(), False
+        return None if change == _NO_CHANGE else change
+
+    def _read_services(self, view: View) -> dict[str, ProxyService]:
+        network = ingress_network(view) if self._stale else None
+        return {
+            id: proxy_service(view, service, network.id if network is not None else "")
+            for id in self._stale
+            if (service := view.get(Service, id)) and service.spec.domains and not service.pending_delete
+        }
+
+    def _renew_tls(self, view: View, change: ProxyTable) -> ProxyTable:
+        certificates: dict[str, ProxyCertificate] = {}
+        challenges: dict[str, ProxyChallenge] = {}
+        new_certificates, old_certificates = _update(self._certificates, certificates, self._certificates)
+        new_challenges, old_challenges = _update(self._challenges, challenges, self._challenges)
+        return replace(
+            change,
+            certificates=new_certificates,
+            removed_certificates=old_certificates,
+            challenges=new_challenges,
+            removed_challenges=old_challenges,
+        )
+
+    @property
+    def value(self) -> ProxyTable:
+        """Return the whole table."""
+        return ProxyTable(
+            complete=True,
+            services=_sorted(self._services),
+            certificates=_sorted(self._certificates),
+            challenges=_sorted(self._challenges),
+        )
+
+
+_NO_CHANGE = ProxyTable()
+
+
+def _sorted(items: Mapping[str, T]) -> tuple[T, ...]:
+    return tuple(items[key] for key in sorted(items))
+
+
+def _update(
+    known: dict[str, T], found: Mapping[str, T], checked: Iterable[str]
+) -> tuple[tuple[T, ...], tuple[str, ...]]:
+    """Store what was `found`, and drop the `checked` keys that were not. Returns the changed items and dropped keys."""
+    removed = tuple(sorted(key for key in checked if key in known and key not in found))
+    changed = {key: item for key, item in found.items() if known.get(key) != item}
+    known.update(changed)
+    for key in removed:
+        del known[key]
+    return _sorted(changed), removed

@@ -1,0 +1,176 @@
+"""Validates a service's domains, and parses the text forms of their parts. Pure.
+
+Everything here ends up in the configuration of each node's proxy, so each field is limited to a known grammar."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import get_args
+
+from pyswarm.errors import FieldPath, FieldProblem, Invalid
+from pyswarm.specs import Route, ServiceSpec, TlsMode
+from pyswarm.status.tasks import JOB_KINDS
+
+Problems = Iterator[FieldProblem]
+
+HTTP_PORT, HTTPS_PORT = 80, 443
+MAX_ROUTES = 1000
+"""The limit per service."""
+MAX_HEADERS, MAX_TEXT, MAX_ALLOWED = 32, 2048, 1000
+MAX_HEADER_BYTES = 4096
+"""The limit for all headers that a route sets in one direction. The proxy reserves buffer space for them."""
+MAX_TIMEOUT = 7 * 24 * 3600.0
+_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+_HOST = re.compile(rf"(?:\*\.)?(?:{_LABEL}\.)*{_LABEL}")
+_PATH = re.compile(r"/|(?:/(?!\.\.?(?:/|\Z))[A-Za-z0-9._~@:+=-]+)+")
+_URL = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(?:/[A-Za-z0-9._~@:+=%/-]*)?")
+_HEADER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
+_FRAMING = ("connection", "content-length", "te", "transfer-encoding", "upgrade")
+_USER = re.compile(r"([A-Za-z0-9._@+-]+):(\$(?:2[aby]|5|6|y)\$[A-Za-z0-9./$=]+)")
+
+
+def canonical_host(text: str) -> str:
+    """Return a host name in lower case and ASCII, without a final dot. Invalid names are left to validation."""
+    host = text.lower().removesuffix(".")
+    with suppress(UnicodeError):
+        encoded = host.encode("idna").decode()
+        # Python's IDNA 2003 rewrites a few letters, such as ß, which would give a different domain than browsers use.
+        if encoded.encode().decode("idna") == host:
+            return encoded
+    return host
+
+
+def split_address(text: str, path: str = "") -> tuple[str, str]:
+    """Split `shop.example.com/api/` into its canonical host and path, and append `path`. A URL is returned whole, as an
+    invalid host."""
+    if "://" in text:
+        return text, "/"
+    host, _, prefix = text.partition("/")
+    return canonical_host(host), "/" + "/".join(filter(None, (prefix.strip("/"), path.strip("/"))))
+
+
+def redirect_url(text: str) -> str:
+    """Return the URL for a `redirect`, which users may write as a host name."""
+    return (text if not text or "://" in text else f"https://{text}").removesuffix("/")
+
+
+def hosts_overlap(one: str, other: str) -> bool:
+    """Return whether some request's host matches both names."""
+    return one == other or _wildcard_for(one) == other or _wildcard_for(other) == one
+
+
+def _wildcard_for(host: str) -> str:
+    return "*." + host.partition(".")[2]
+
+
+def basic_auth_users(data: bytes) -> Mapping[str, str]:
+    """Parse an htpasswd file into password hashes by user. Raises Invalid, without quoting the file."""
+    users: dict[str, str] = {}
+    for number, line in enumerate(data.decode("utf-8-sig", "replace").splitlines(), 1):
+        if not line.strip() or line.startswith("#"):
+            continue
+        found = _USER.fullmatch(line.strip())
+        if found is None:
+            raise Invalid(
+                f"line {number} is not `user:hash` with a bcrypt or SHA-crypt hash: "
+                "create it with `htpasswd -nB USER` or `openssl passwd -6`"
+            )
+        users[found[1]] = found[2]
+    if not users:
+        raise Invalid("it names no user: add a line from `htpasswd -nB USER`")
+    return users
+
+
+def invalid_fields(spec: ServiceSpec) -> Problems:
+    """Yield every problem with the service's domains."""
+    if not spec.domains:
+        return
+    if len(spec.domains) > MAX_ROUTES:
+        yield FieldProblem(("domains",), f"a service can have {MAX_ROUTES} domains, not {len(spec.domains)}")
+        return
+    if spec.mode.kind in JOB_KINDS:
+        yield FieldProblem(("domains",), "a job cannot have domains: use a replicated or global service")
+    if mode := spec.task.container.network_mode:
+        yield FieldProblem(
+            ("domains",), f"the proxy cannot reach a service with network mode {mode}: use a network instead"
+        )
+    seen: set[str] = set()
+    for index, route in enumerate(spec.domains):
+        for path, text in (*_address(route), *_options(route), *_tls(route)):
+            yield FieldProblem(("domains", index, *path), text)
+        if route.address in seen:
+            yield FieldProblem(("domains", index), f"{route.address} is listed twice")
+        seen.add(route.address)
+
+
+_Found = Iterator[tuple[FieldPath, str]]
+
+
+def _address(route: Route) -> _Found:
+    host = route.host
+    if len(host) > 253 or not _HOST.fullmatch(host):
+        text = "write a name such as shop.example.com or *.example.com, without a scheme or port"
+        yield ("host",), f"{host[:253]!r} is not a host name: {text}"
+    elif host.rpartition(".")[2].isdecimal():
+        yield ("host",), f"{host} is an IP address: use a name, or publish a port instead"
+    if len(route.path) > 255 or not _PATH.fullmatch(route.path):
+        text = "write a prefix such as /api, with letters, digits and `._~@:+=-`"
+        yield ("path",), f"{route.path[:255]!r} is not a path: {text}"
+    if not 0 <= route.port <= 65535:
+        yield ("port",), f"{route.port} is not a port: use 1 to 65535"
+
+
+def _options(route: Route) -> _Found:
+    if route.protocol not in ("http", "h2c"):
+        yield ("protocol",), f"{route.protocol!r} is not supported: use http, or h2c for gRPC"
+    if route.redirect and (len(route.redirect) > MAX_TEXT or not _URL.fullmatch(route.redirect)):
+        yield ("redirect",), "must be a host name, or an http:// or https:// URL without a query"
+    elif route.redirect == f"https://{route.host}":
+        yield ("redirect",), f"{route.host} would redirect to itself"
+    if route.max_body_size < 0:
+        yield ("max_body_size",), "cannot be negative"
+    if route.max_body_size and route.protocol == "h2c":
+        yield ("max_body_size",), "cannot limit h2c, whose streams have no length: remove one of the two"
+    if route.timeout is not None and not 1 <= route.timeout <= MAX_TIMEOUT:
+        yield ("timeout",), "must be from 1s to 168h"
+    yield from _headers("request_headers", route.request_headers)
+    yield from _headers("response_headers", route.response_headers)
+    if len(route.allow) > MAX_ALLOWED:
+        yield ("allow",), f"at most {MAX_ALLOWED} entries are allowed"
+        return
+    for index, entry in enumerate(route.allow):
+        if not _is_range(entry):
+            yield ("allow", index), f"{entry[:64]!r} is not an IP address or a range such as 192.0.2.0/24"
+
+
+def _is_range(text: str) -> bool:
+    try:
+        ipaddress.ip_network(text, strict=False)
+    except ValueError:
+        return False
+    return "%" not in text  # an IPv6 zone may hold any text
+
+
+def _headers(field: str, headers: Mapping[str, str]) -> _Found:
+    if len(headers) > MAX_HEADERS or sum(map(len, (*headers, *headers.values()))) > MAX_HEADER_BYTES:
+        yield (field,), f"at most {MAX_HEADERS} headers with {MAX_HEADER_BYTES} bytes in total are allowed"
+        return
+    for name, value in headers.items():
+        if not _HEADER.fullmatch(name):
+            yield (field, name), "is not a header name: use letters, digits and `-`"
+        elif name.lower() in _FRAMING:
+            yield (field, name), "is set by the proxy and cannot be changed"
+        if not (value.isascii() and value.isprintable()):
+            yield (field, name), "the value must be one line of printable ASCII"
+
+
+def _tls(route: Route) -> _Found:
+    if route.tls not in get_args(TlsMode):
+        yield ("tls",), f"{route.tls!r} is not one of {', '.join(get_args(TlsMode))}"
+    elif route.tls == "secret" and not route.certificate:
+        yield ("tls",), "`secret` needs `certificate`, the name of the secret with the certificate"
+    elif route.tls != "secret" and (route.certificate or route.key):
+        yield ("tls",), f"`certificate` and `key` need `tls: secret`, not `{route.tls}`"
