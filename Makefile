@@ -34,13 +34,13 @@ deps-machines:
 	@$(BIN)/python -m pip install -q --disable-pip-version-check -c constraints.txt -e '.[dev]'
 	@touch $@ .venv/installed
 
-deb: ## Build a Debian package with all that pyswarm needs, for this machine's distribution (build/deb)
+deb: ## Build a Debian package with pyswarm and its Python dependencies, for this machine's distribution (build/deb)
 	@packaging/deb.sh
 
 demo: deps .venv/installed ## Start a one-node cluster, deploy the shop, send it a request
 	@scripts/demo.sh up
 
-demo-down: ## Take the demo's cluster down and leave nothing behind
+demo-down: ## Remove the demo cluster and everything it created
 	@scripts/demo.sh down
 
 # Half as many again as there are cores: some tests wait.
@@ -49,38 +49,38 @@ WORKERS := $(shell echo $$(( $$(nproc) * 3 / 2 )))
 LANES := 2
 FAST := not root and not e2e and not sim and not differential
 
-test: deps-dev .venv/installed-dev ## All tests, those with real containers too (as root)
+test: deps-dev .venv/installed-dev ## Run all tests, including those with real containers (as root)
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(FAST)" $(ARGS)
 	$(BIN)/python -m pytest -q -n $(WORKERS) -m "differential and not root and not e2e" $(ARGS)
 	$(BIN)/python -m pytest -m "(root or e2e or sim) and not alone" -n $(LANES) --dist loadfile $(ARGS)
 	$(BIN)/python -m pytest -m alone $(ARGS)
 
-test-s3: deps-dev .venv/installed-dev ## Backups of volumes at a SeaweedFS, whose program `weed` has to be there (as root)
+test-s3: deps-dev .venv/installed-dev ## Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
 
 GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
 
-test-machines: deps-machines .venv/installed-dev ## Debian 12 and 13 guests under QEMU, from installation to purge (as root)
+test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 guests under QEMU, from installation to purge (as root)
 	$(GUEST_TESTS) tests/machines $(ARGS)
 
-test-machines-short: deps-machines .venv/installed-dev ## The part of it that CI runs, on one guest (as root)
+test-machines-short: deps-machines .venv/installed-dev ## Run the one-guest part of test-machines that CI runs (as root)
 	$(GUEST_TESTS) tests/machines/test_one_node.py $(ARGS)
 
-test-debian12: deps-machines .venv/installed-dev ## Image, build and runtime tests with Debian 12's programs and Python (as root)
+test-debian12: deps-machines .venv/installed-dev ## Run the image, build and runtime tests with Debian 12's packages and Python (as root)
 	$(BIN)/python -m tests.machines.distribution 12 $(ARGS)
 
-test-debian13: deps-machines .venv/installed-dev ## The same with Debian 13's (as root)
+test-debian13: deps-machines .venv/installed-dev ## Run the image, build and runtime tests with Debian 13's packages and Python (as root)
 	$(BIN)/python -m tests.machines.distribution 13 $(ARGS)
 
-test-lowest: deps-machines .venv/installed-dev ## The same on Debian 12 with the lowest versions that pyproject.toml allows (as root)
+test-lowest: deps-machines .venv/installed-dev ## Like test-debian12, with the lowest versions that pyproject.toml allows (as root)
 	$(BIN)/python -m tests.machines.distribution --lowest 12 $(ARGS)
 
-test-fast: .venv/installed-dev ## The tests that need no root, in under 20 seconds
+test-fast: .venv/installed-dev ## Run the tests that need no root
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "$(FAST)" $(ARGS)
 
-check: static test-fast ## Format, lint, types, import contracts, protos up to date, fast tests
+check: static test-fast ## Run `static` and `test-fast`
 
-static: .venv/installed-dev ## The same without the tests
+static: .venv/installed-dev ## Check formatting, lint, types, import contracts and generated files
 	$(BIN)/ruff format --check $(SOURCES)
 	$(BIN)/ruff check $(SOURCES)
 	$(BIN)/pyright
@@ -88,7 +88,7 @@ static: .venv/installed-dev ## The same without the tests
 	$(BIN)/python proto/generate.py --check
 	$(BIN)/python scripts/generate_docs.py --check
 
-constraints: ## Take the newest versions of all that pyswarm and its tools need, and write them down
+constraints: ## Pin the newest versions of all dependencies in constraints.txt
 	rm -rf .venv
 	$(PYTHON) -m venv .venv
 	$(BIN)/python -m pip install -q --disable-pip-version-check -e '.[dev]'
@@ -99,58 +99,58 @@ format: .venv/installed-dev ## Format the code
 	$(BIN)/ruff format $(SOURCES)
 	$(BIN)/ruff check --fix $(SOURCES)
 
-proto: .venv/installed-dev ## Bring proto/ and the compiled messages in step with the dataclasses
+proto: .venv/installed-dev ## Regenerate proto/ and the compiled messages from the dataclasses
 	$(BIN)/python proto/generate.py
 
 docs: .venv/installed-dev ## Regenerate the reference pages from the code
 	$(BIN)/python scripts/generate_docs.py
 
-sim: .venv/installed-dev ## Random histories of a simulated cluster (SEEDS=100000 for a long hunt)
+sim: .venv/installed-dev ## Simulate clusters under random commands and faults (SEEDS=100000 for a long run)
 	$(BIN)/python -m tests.sim --seeds $(or $(SEEDS),2000)
 
-chaos: deps-dev .venv/installed-dev ## Faults of every kind on a real cluster, and the judgement (SEED=7, CHAOS=1h; as root)
+chaos: deps-dev .venv/installed-dev ## Inject faults into a real cluster and check its invariants (SEED=7, CHAOS=1h; as root)
 	$(BIN)/python -m tests.chaos --seed $(or $(SEED),1)
 
 chaos-data: deps-dev .venv/installed-dev ## Run commands and faults against PostgreSQL, SQLite and an mmap writer (SEED=7, ROUNDS=200; as root)
 	$(BIN)/python -m tests.chaos.storm --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),200)
 
-chaos-postgres: deps-dev .venv/installed-dev ## A PostgreSQL under load whose node is drained, killed, cut off, filled up (SEED=7, ROUNDS=20; as root)
+chaos-postgres: deps-dev .venv/installed-dev ## Drain, kill, partition and fill the disk of a node that runs PostgreSQL under load (SEED=7, ROUNDS=20; as root)
 	$(BIN)/python -m tests.chaos.postgres --seed $(or $(SEED),1) --rounds $(or $(ROUNDS),20)
 
-bench: deps-dev .venv/installed-dev ## Cost of a task beside the bare runtime, and what an idle node uses
+bench: deps-dev .venv/installed-dev ## Measure the cost of a task compared with plain runc, and an idle node's usage
 	$(BIN)/python benchmarks/task.py
 
-bench-scale: deps-dev .venv/installed-dev ## A thousand simulated nodes: decisions, memory, reaction (NODES, TASKS; as root)
+bench-scale: deps-dev .venv/installed-dev ## Measure scheduling, memory and latency with 1,000 simulated nodes (NODES, TASKS; as root)
 	$(BIN)/python benchmarks/scale.py --nodes $(or $(NODES),1000) --tasks $(or $(TASKS),30000)
 
-bench-recovery: deps-dev .venv/installed-dev ## Deploys, scaling, deaths of every kind, timed; ARGS=--peer beside a real Docker Swarm (as root)
+bench-recovery: deps-dev .venv/installed-dev ## Time deploys, scaling and recovery from failures; ARGS=--peer compares with Docker Swarm (as root)
 	$(BIN)/python benchmarks/recovery.py $(ARGS)
 
-bench-network: deps-dev .venv/installed-dev ## Streams, connections and lookups between machines; ARGS=--peer beside a real Docker Swarm (as root)
+bench-network: deps-dev .venv/installed-dev ## Measure throughput, connections and DNS lookups; ARGS=--peer compares with Docker Swarm (as root)
 	$(BIN)/python benchmarks/network_speed.py $(ARGS)
 
-bench-freeze: deps-dev .venv/installed-dev ## Freeze time and bytes sent for a volume replica on ext4, XFS and btrfs (as root)
+bench-freeze: deps-dev .venv/installed-dev ## Measure how long a volume copy pauses its containers, and the bytes sent, on ext4, XFS and btrfs (as root)
 	$(BIN)/python benchmarks/volume_freeze.py $(ARGS)
 
-bench-lab: deps-dev .venv/installed-dev ## Fifty light nodes and three managers in a lab, a stack of 500 tasks: what it costs (as root)
+bench-lab: deps-dev .venv/installed-dev ## Measure resource usage in a lab of 50 nodes and three managers with 500 tasks (as root)
 	$(BIN)/python benchmarks/lab50.py $(ARGS)
 
-bench-load: deps-dev .venv/installed-dev ## Five machines under full CPU load: nothing may be held for dead (LOAD=1h; as root)
+bench-load: deps-dev .venv/installed-dev ## Check that five nodes under full CPU load are never marked down (LOAD=1h; as root)
 	$(BIN)/python benchmarks/load.py --for $(or $(LOAD),1h)
 
-bench-page: .venv/installed-dev ## The web page's server before 100 nodes and 5,000 tasks: first view, changes, memory
+bench-page: .venv/installed-dev ## Measure the web UI's load time, updates and memory with 100 nodes and 5,000 tasks
 	$(BIN)/python benchmarks/page.py $(ARGS)
 
-bench-docker: deps-dev .venv/installed-dev ## Docker's command line here and with a real dockerd, as ratios (needs iptables; as root)
+bench-docker: deps-dev .venv/installed-dev ## Time Docker's CLI against pyswarm and against dockerd (needs iptables; as root)
 	$(BIN)/python benchmarks/docker_clients.py $(ARGS)
 
 record-builds: deps-dev .venv/installed-dev ## Record the images that BuildKit builds from tests/builds/corpus.yml (needs iptables; as root)
 	$(BIN)/python -m tests.builds
 
-compare-clients: deps-dev .venv/installed-dev ## Days of Docker's clients here and with a real dockerd: what is answered otherwise (needs iptables; as root)
+compare-clients: deps-dev .venv/installed-dev ## Compare the responses that Docker clients get from pyswarm and from dockerd (needs iptables; as root)
 	$(BIN)/python -m tests.clients $(ARGS)
 
-compare-docker: deps-dev .venv/installed-dev ## The same container here and under a real dockerd: what differs, and why (needs docker.io; as root)
+compare-docker: deps-dev .venv/installed-dev ## Compare the same container under pyswarm and under dockerd (needs docker.io; as root)
 	$(BIN)/python -m tests.parity $(ARGS)
 
 clean: ## Remove what builds and tests leave in the checkout

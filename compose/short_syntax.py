@@ -72,7 +72,7 @@ def parse_port(text: str) -> list[dict[str, str | int]]:
 def _host_ip(text: str) -> str:
     address = bare_address(text)
     if text.replace(":", "").isdecimal() and text.count(":") < 2:
-        raise ShortSyntaxError(f'"{shown(text)}" is one number too many: write [ADDRESS:]PUBLISHED:TARGET')
+        raise ShortSyntaxError(f'"{shown(text)}" is an extra port number: write [ADDRESS:]PUBLISHED:TARGET')
     if ":" in text and address is text:
         raise ShortSyntaxError(f'"{shown(text)}" is not an address: write IPv6 addresses in brackets')
     try:

@@ -290,7 +290,7 @@ class Controller:
         """Roll back the uncommitted part of a round. If any part was committed, it includes the requests' changes."""
         self.state.rollback()
         self._reload_needed = True
-        log.warning("a round was not committed: %s", error)
+        log.warning("could not commit the control loop's changes to the store: %s", error)
         if self._written:
             self._succeeded(accepted)
         elif isinstance(error, StaleWrite):

@@ -153,7 +153,7 @@ class Planner:
                 return
             for index, reconciler in enumerate(self._reconcilers):
                 self._ask(index, reconciler, now)
-        log.warning("the reconcilers have not converged after %d sweeps", MAX_SWEEPS)
+        log.warning("the reconcilers have not converged after %d iterations", MAX_SWEEPS)
 
     def _ask(self, index: int, reconciler: Reconciler, now: float) -> None:
         keys, self._pending[index] = sorted(self._pending[index]), set()

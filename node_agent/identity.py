@@ -94,7 +94,7 @@ class Identity:
         config = self._config()
         role = wanted_role(self._node, config.role)
         if role != config.role:
-            log.info("this node is to be a %s", role)
+            log.info("this node's role is changing to %s", role)
             await self._new_certificate(role)
             self._take_role(role)
             config = self._config()
@@ -167,7 +167,7 @@ class Identity:
         config = self._config()
         answer = await self._renew(pki.create_request(config.cert("node.key"), config.node_id).decode())
         if answer.role != role:
-            raise Unavailable(f"the managers gave a certificate for a {answer.role}, not a {role}")
+            raise Unavailable(f"the managers issued a certificate for a {answer.role}, not a {role}")
         write_private(config.certs / "node.pem", answer.cert.encode())
         self._named = config.advertise_addr
         if self._node is not None:

@@ -342,11 +342,11 @@ class Agent:
         close the connection in that case."""
         late = self._clock.now() - pki.identity(self._config.cert("node.pem")).not_after
         if late >= 0:
-            ended = f"this node's certificate ended {human.duration(late).lower()} ago"
-            way = "let the node leave (`pyswarm leave --force`) and join again"
+            ended = f"this node's certificate expired {human.duration(late).lower()} ago"
+            way = "run `pyswarm leave --force` and join again"
             if self._config.role == "manager":
-                way += ", or, if all managers' have, run `pyswarm init --force-new-cluster` on one"
-            found = Trouble(f"{ended}, so that no manager listens to it: {way}", lasting=True)
+                way += ". If all managers' certificates have expired, run `pyswarm init --force-new-cluster` on one"
+            found = Trouble(f"{ended}, so the managers reject it: {way}", lasting=True)
         else:
             found = Trouble(str(reason), lasting=isinstance(reason, Removed))
         keep_trouble(self._config, found)
@@ -511,7 +511,7 @@ async def lasting(part: Part) -> None:
         except* OSError as group:
             if not all(map(lacking, telemetry.leaves(group))):
                 raise
-            log.warning("the node lacks something: %s", next(telemetry.leaves(group)))
+            log.warning("the node ran out of a resource, will retry: %s", next(telemetry.leaves(group)))
         await asyncio.sleep(LACK_PAUSE)
 
 
@@ -523,10 +523,10 @@ def main() -> int:
 
 def _run(config: NodeConfig, flags: Sequence[str]) -> None:
     if os.geteuid() != 0:
-        raise Fatal("the agent needs root: it makes namespaces, mounts and containers")
+        raise Fatal("the agent needs root: it creates namespaces, mounts and containers")
     tmpfs.ensure(config.run)
     if supervisor.hold(config.run / "agent.lock") is None:
-        raise Fatal(f"another agent runs on {config.state}")
+        raise Fatal(f"another agent is already running on {config.state}")
     nodeconfig.keep_copy(config)
     raise_file_limit()
     keep_threads_at_fork()

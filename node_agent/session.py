@@ -424,7 +424,7 @@ class Session:
             if message.acknowledge and applied:
                 request = UpdateStatusRequest(session_id=session, applied=message.acknowledge)
                 await stub.unary("Dispatcher.UpdateStatus", request)
-        raise Unavailable("the manager ended the assignments")
+        raise Unavailable("the manager closed the assignment stream")
 
     async def _report(self, stub: Stub, session: str) -> None:
         while True:
@@ -439,7 +439,7 @@ class Session:
             await self._description_changed.wait()
             if not first.takes_descriptions:
                 self.reconnect(
-                    "this node's description has changed, and the manager is too old to take it otherwise"
+                    "this node's description has changed, and this older manager accepts that only in a new session"
                 )
                 return
             self._description_changed.clear()

@@ -40,7 +40,7 @@ class Tables:
             table = self.networks.get(change.network_id)
             if table is None:
                 raise Unavailable(
-                    f"received a change to network {change.network_id}, whose table this node does not have"
+                    f"received a change to network {change.network_id}, which this node does not know"
                 )
             self.networks[change.network_id] = changed_table(table, change)
         for network_id in assignments.removed_networks:

@@ -340,7 +340,7 @@ class Worker:
                 dict(self._dependencies.tables.networks), self._dependencies.tables.ingress, local
             )
         except (PyswarmError, OSError):
-            _log.exception("cannot apply the network tables; will retry")
+            _log.exception("cannot apply the network configuration; will retry")
             return False
         return True
 
@@ -375,8 +375,8 @@ class Worker:
             if name in names and supervisor.running:
                 return supervisor
         raise Invalid(
-            f"{mode}: no such task runs on this node, whose namespace this one could share; place both services on one "
-            "node and let this one depend on the other"
+            f"{mode}: cannot share that namespace, because no such task runs on this node; place both "
+            "services on one node and add `depends_on`"
         )
 
     # ------------------------------------------------------------------------------------ adoption

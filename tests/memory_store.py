@@ -186,7 +186,7 @@ class MemoryServer:
     def since(self, after: int) -> list[Batch]:
         """The changes after a revision. Raises Compacted."""
         if after + 1 < self.oldest:
-            raise Compacted(f"the store keeps no changes before revision {self.oldest}")
+            raise Compacted(f"the store has compacted its history before revision {self.oldest}")
         return self._log[bisect_right(self._log, after, key=lambda batch: batch.revision) :]
 
 

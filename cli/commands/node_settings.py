@@ -121,8 +121,7 @@ def warn_of_listeners(role: str, given: Mapping[str, Any]) -> None:
         if given[name] not in (None, "", "none"):
             flag = f"--{name.replace('_', '-')}"
             warn(
-                f"{flag} takes effect only when this worker is promoted: each manager serves it for the "
-                "whole cluster"
+                f"{flag} takes effect only when this worker is promoted: only managers listen on that address"
             )
 
 

@@ -180,7 +180,7 @@ def _text(path: Path | None, option: str) -> str:
 async def cluster_of(client: Client) -> Cluster:
     found = (await client.info()).cluster
     if found is None:
-        raise Unavailable("the manager has no record of the cluster yet: try again in a moment")
+        raise Unavailable("the cluster is still initializing: try again in a moment")
     return found
 
 

@@ -131,7 +131,7 @@ async def _why_not(config: NodeConfig) -> str:
             f"The managers would have no quorum ({names} cannot be reached): bring those back, or demote them, first. "
             "`--force` leaves anyway, and makes the swarm inaccessible"
         )
-    return text + "Demote it first (`pyswarm node demote self`), or use `--force`, which does so"
+    return text + "Demote it first (`pyswarm node demote self`), or use `--force` to demote it and leave"
 
 
 def _resigned(config: NodeConfig, untold: list[str]) -> NodeConfig:

@@ -72,7 +72,7 @@ def path_findings(answers: Answers, port: int) -> Iterator[Finding]:
 def _closed(where: str, port: int) -> Finding:
     return Finding(
         check="overlay",
-        text=f"{where} no VXLAN packets pass: their containers cannot reach each other",
+        text=f"VXLAN packets are blocked {where}: their containers cannot reach each other",
         remedy=f"open UDP port {port} in all firewalls between them, in both directions",
     )
 

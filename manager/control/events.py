@@ -156,7 +156,9 @@ def event_kinds(wanted: set[str], filters: Sequence[Filter]) -> list[Kind]:
         return chosen
     fitting: list[Kind] = [kind for kind in _SHOWN if all(query.has_filter(kind, f.key) for f in filters)]
     if not fitting:
-        raise Invalid(f"no kind of object has all of the filters {', '.join(f.key for f in filters)}")
+        raise Invalid(
+            f"the filters {', '.join(f.key for f in filters)} apply to different object types: use fewer"
+        )
     return fitting
 
 

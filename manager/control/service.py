@@ -289,7 +289,7 @@ class Control:
             return self._builder.secret(tx, spec.secret, id)
         if spec.config is not None:
             return self._builder.config(tx, spec.config, id)
-        raise Invalid("only services, networks, volumes, secrets and configs are created this way")
+        raise Invalid("a create request needs the spec of a service, network, volume, secret or config")
 
     async def update(self, request: UpdateRequest, peer: Peer) -> ObjectBox:
         spec = request.spec
@@ -499,7 +499,7 @@ class Control:
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
         first = await anext(messages, None)
         if first is None or not first.verb:
-            raise Invalid("a command must start with a message that specifies the verb")
+            raise Invalid("a node command must start with a message that names the command")
         if first.verb in REPOSITORY_VERBS:
             first = await self._controller.read(
                 partial(with_repository, command=first, unseal=self._builder.unseal)
@@ -557,7 +557,7 @@ class Control:
 
 def _cluster(view: View) -> Cluster:
     if view.cluster is None:
-        raise NotFound("the cluster record has not been created yet")
+        raise NotFound("the cluster is still initializing: try again in a moment")
     return view.cluster
 
 

@@ -16,7 +16,7 @@ MOST_NAMED = 5
 def notes_on_sockets(view: View, services: Iterable[Service]) -> list[str]:
     """Return a warning for each global service that skips workers because they have no Docker socket."""
     return [
-        f"service {service.spec.name} mounts Docker's socket, which only managers have: it leaves out "
+        f"service {service.spec.name} mounts Docker's socket, which only managers have, so it does not run on "
         f"{names}. `pyswarm node update --label-add {docker_socket.NODE_LABEL}=true NODE` gives containers "
         "on a worker the socket, and with it control of the cluster"
         for service in services

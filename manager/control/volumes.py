@@ -106,7 +106,7 @@ def restore_volume(
     group = [volume] if only else [v for v in consistency_group(tx.view, volume) if v.spec.backup is not None]
     if moving := next((each for each in group if each.move is not None and not each.move.snapshot), None):
         raise Conflict(
-            f"volume {moving.spec.name} is on its way to another node: restore it when it is there"
+            f"volume {moving.spec.name} is moving to another node: restore it when the move has finished"
         )
     wanted = query.find(tx.view, "node", node).id if node else volume.node_id
     fitting = _fitting(tx.view, volume)
@@ -227,7 +227,10 @@ def _protection_notes(view: View, volume: Volume) -> Iterable[str]:
             ("backup", spec.backup is not None, other.backup is None),
         ):
             if has and lacks:
-                yield f"volume {other.name} has no {what}, although it is used together with {spec.name}"
+                yield (
+                    f"volume {other.name} has no {what}, although it is used together with {spec.name}: "
+                    f"set `{what}` on both"
+                )
     home = view.get(Node, volume.node_id)
     nodes = [home] if home is not None else _fitting(view, volume)
     slow = sorted({node.description.volume_filesystem for node in nodes if lacks_reflinks(node)})

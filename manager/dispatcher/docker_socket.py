@@ -43,13 +43,15 @@ class DockerSocket:
         await self._controller.read(lambda view: check(view, node_id))
         talks = self._talks.setdefault(node_id, set())
         if len(talks) >= MOST:
-            raise Unavailable(f"node {node_id} has {MOST} connections to Docker's socket already")
+            raise Unavailable(
+                f"node {node_id} has reached its limit of {MOST} connections to the Docker socket"
+            )
         if self._path is None:
-            raise Unavailable("this manager has no socket for Docker's clients")
+            raise Unavailable("this manager does not serve the Docker socket")
         try:
             reader, writer = await asyncio.open_unix_connection(str(self._path))
         except OSError as error:
-            raise Unavailable(f"the manager's socket for Docker's clients: {error.strerror}") from error
+            raise Unavailable(f"cannot connect to the manager's Docker socket: {error.strerror}") from error
         talks.add(writer)
         try:
             async with run_concurrently(_hand_on(pieces, writer)):
@@ -86,7 +88,7 @@ def check(view: View, node_id: str) -> None:
         name = view.hostname(node_id)
         raise PermissionDenied(
             f"containers on node {name} may not use the managers' socket: `pyswarm node update --label-add "
-            f"{docker_socket.NODE_LABEL}=true {name}` lets them, and with it whoever is root there"
+            f"{docker_socket.NODE_LABEL}=true {name}` allows it, which gives root on that node control of the cluster"
         )
     if not any(
         alive(task.status.state) and docker_socket.mounted(task.spec.container)

@@ -68,7 +68,7 @@ class ImageRelay:
                     return
                 elif reply.kind == "error":
                     raise NotFound(reply.text)
-            raise Unavailable(f"the connection to node {holder} broke off")
+            raise Unavailable(f"the connection to node {holder} was lost")
 
 
 def holders(view: View, reference: str, node_id: str) -> list[str]:

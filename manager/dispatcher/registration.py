@@ -46,7 +46,7 @@ def check(request: SessionRequest) -> None:
         ("platform.os", said.platform.os),
     ):
         if len(text) > MAX_NAME or not text.isprintable():
-            problems.append(f"description.{name}: must be printable, and of {MAX_NAME} characters at most")
+            problems.append(f"description.{name}: must be printable text of at most {MAX_NAME} characters")
     if any(not text.isprintable() for each in said.findings for text in (each.check, each.text, each.remedy)):
         problems.append("description.findings: must be printable")
     if said.wireguard_key and not _WIREGUARD_KEY.fullmatch(said.wireguard_key):
@@ -55,7 +55,7 @@ def check(request: SessionRequest) -> None:
         problems.append("description.subnets: not a subnet like 10.10.0.0/24")
     amounts = (said.resources.nano_cpus, said.resources.memory, *(g.value for g in said.resources.generic))
     if any(not 0 <= amount <= MAX_AMOUNT for amount in amounts):
-        problems.append("description.resources: an amount is negative, or beyond any machine")
+        problems.append("description.resources: an amount is negative or too large")
     if len(wire.to_bytes(request)) > MAX_BYTES:
         problems.append(f"description: more than {MAX_BYTES} bytes")
     if problems:

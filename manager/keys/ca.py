@@ -298,7 +298,7 @@ class CAService:
         for _ in range(_ATTEMPTS):
             known = await self._store.get("node", node_id)
             if known is not None and not isinstance(known, Node):
-                raise Conflict(f"{node_id} is not a node")
+                raise Conflict(f"the id {node_id} belongs to an object that is not a node")
             if known is None and role == "manager":
                 await self._check_etcd(request.etcd_version)
             node = known if known is not None else self._new_node(node_id, role, request)
@@ -335,7 +335,7 @@ class CAService:
     async def _cluster(self) -> Cluster:
         found = (await self._store.list("cluster")).objects
         if not found or not isinstance(found[0], Cluster):
-            raise NotFound("the cluster record has not been created yet: try again in a moment")
+            raise NotFound("the cluster is still initializing: try again in a moment")
         return found[0]
 
     def _new_node(self, id: str, role: NodeRole, request: IssueRequest) -> Node:

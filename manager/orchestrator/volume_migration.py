@@ -293,7 +293,7 @@ def refusal_of(view: View, node: Node, tasks: Sequence[Task]) -> str:
         staying = tuple(each for each in request.beside if all(each[0] != t.service_name for t in tasks))
         request = replace(request, volumes=(), stopping=frozenset(), beside=staying)
         if refusal := reason_against(request, node, usage):
-            return f"service {task.service_name} could not follow it ({refusal})"
+            return f"service {task.service_name} could not run there ({refusal})"
         placed = replace(task, node_id=node.id, status=replace(task.status, state=TaskState.ASSIGNED))
         usage.replace(f"{task.id}/{number}", placed)
     return ""

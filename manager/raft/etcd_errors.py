@@ -50,7 +50,7 @@ def diagnose(text: str, directory: Path) -> PyswarmError:
     """Return the error that the end of etcd's log indicates. It is Fatal if a restart cannot help."""
     if "permanently removed" in text or "member has been removed" in text or "was removed from" in text:
         return MemberRemoved(
-            f"the other managers have removed this one from their group, so its data in {directory} can no "
+            f"the other managers have removed this manager from Raft, so its data in {directory} can no "
             "longer be used: it rejoins if its node is still a manager; if the node was removed from the "
             "cluster, run `pyswarm leave --force`"
         )

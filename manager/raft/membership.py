@@ -41,7 +41,7 @@ _WAITS = (
     ("unhealthy cluster", "waiting until all managers have been connected for 5 seconds"),
     ("not enough started members", "waiting until the manager that joined last has started"),
     ("which is in sync with leader", "waiting until the new manager has caught up with the others"),
-    ("too many learner members", "waiting until another manager that is joining has done so"),
+    ("too many learner members", "waiting for another manager to finish joining"),
     ("no leader", "waiting for the managers to elect a leader"),
 )
 
@@ -143,7 +143,7 @@ class Membership:
             wait = next((text for sign, text in _WAITS if sign in str(error)), "")
             if not wait and isinstance(error, Conflict):
                 raise
-            raise Unavailable(wait or f"the group of managers cannot change: {error}") from error
+            raise Unavailable(wait or f"cannot add or remove a manager: {error}") from error
         finally:
             self._changed.set()
 
@@ -221,9 +221,9 @@ class Membership:
             try:
                 full = await self._should_free_space(own)
                 if full:
-                    log.error("the store has reached its disk quota and takes no writes: making room")
+                    log.error("the store has reached its disk quota and rejects writes: freeing space")
                     await self.make_room()
-                    log.warning("there is room in the store again")
+                    log.warning("the store is below its disk quota and accepts writes again")
             except PyswarmError as error:
                 step = "free space in the store" if full else "check the store's disk quota"
                 log.warning("could not %s, will retry: %s", step, error)

@@ -115,7 +115,9 @@ class RoleManager:
                     await self._looked.wait()
                 return answer
         except TimeoutError:
-            raise Unavailable(self._why or "waiting for the managers to make room for another one") from None
+            raise Unavailable(
+                self._why or "waiting for the managers to add this node as a Raft member"
+            ) from None
         finally:
             if self._joiners.get(joiner.node_id) is joiner:
                 del self._joiners[joiner.node_id]

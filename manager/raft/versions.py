@@ -37,11 +37,11 @@ def shown(version: Version) -> str:
 
 def check_version(version: Version) -> None:
     """Raise Fatal for a version that is unsupported or can lose data."""
-    way_out = "install etcd 3.4.21 and later, or 3.5.6 and later (`apt-get install etcd-server`)"
+    way_out = "install etcd 3.4.21 or a later 3.4, or 3.5.6 or later (`apt-get install etcd-server`)"
     for _, why in faults("etcd", version):
         raise Fatal(f"etcd {shown(version)} is not safe here: {why}: {way_out}")
     if version >= (4, 0, 0):
-        raise Fatal(f"etcd {shown(version)} is newer than this pyswarm knows: {way_out}")
+        raise Fatal(f"etcd {shown(version)} is too new for this version of pyswarm: {way_out}")
 
 
 def check_data(former: str, version: Version) -> None:

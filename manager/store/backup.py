@@ -138,7 +138,7 @@ def pack(backup: Backup) -> bytes:
 def unpack(data: bytes) -> Backup:
     """Decode a backup. Raises Invalid with the reason."""
     if not data.startswith(MAGIC):
-        raise Invalid("not a backup of pyswarm, or one of a newer version")
+        raise Invalid("the file is not a pyswarm backup, or was made by a newer version")
     try:
         whole = zlib.decompress(data[len(MAGIC) :])
     except zlib.error:

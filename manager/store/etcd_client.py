@@ -484,7 +484,9 @@ async def _watch_once(
                 raise Unavailable(f"etcd at {endpoint.address} ended the watch")
             if response.canceled:
                 if response.compact_revision:
-                    raise Compacted(f"the store keeps no changes before revision {response.compact_revision}")
+                    raise Compacted(
+                        f"the store has compacted its history before revision {response.compact_revision}"
+                    )
                 raise Unavailable(f"etcd at {endpoint.address} ended the watch: {response.cancel_reason}")
             if whole is None:
                 whole = response

@@ -75,7 +75,8 @@ def backup_of(view: View, volume: Volume, unseal: Callable[[bytes], bytes]) -> B
     text = unseal(secret.spec.data).decode(errors="replace")
     if STACK_LABEL in secret.spec.labels and (name := beyond_logins(text)):
         raise Invalid(
-            f"{name} belongs in a secret of no stack: the stack's operators may have written this one"
+            f"{name} is not allowed in a backup secret that belongs to a stack, because the stack's operators "
+            "can change it: use a secret made with `pyswarm secret create`"
         )
     return BackUpVolume(
         name=volume.spec.name,
@@ -155,7 +156,8 @@ class Copy:
     async def _checked(self, number: str) -> str:
         if not await self._alike(DigestVolume(name=self.name, of=number), links=False):
             raise Conflict(
-                "the copy is not like the volume: something wrote to it that no container here has"
+                "the copy differs from the volume, because a process outside pyswarm's containers wrote to "
+                "it: stop that process"
             )
         return number
 

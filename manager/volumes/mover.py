@@ -190,7 +190,10 @@ class VolumeMover(VolumeWork):
         if not await copy.complete(links=copy_on(volume, move.to) is None):
             known = await copy.bring(self._ids.new_id())
             if not await copy.complete():
-                raise Conflict("the copy is not like the volume: something still writes to it")
+                raise Conflict(
+                    "the copy differs from the volume, because a process is still writing to it: stop that "
+                    "process and try again"
+                )
         return known
 
 

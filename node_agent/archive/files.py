@@ -84,14 +84,16 @@ class Files:
         """Connect to a transfer socket next to the Engine API's socket. Raises Invalid unless the Engine API created
         it."""
         if self._engine_socket is None or not _SOCKET.fullmatch(name):
-            raise Invalid(f"there is no socket {name!r} for files")
+            raise Invalid(f"cannot copy files: there is no transfer socket {name!r}")
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2 * CHUNK)
             connection.connect(str(self._engine_socket.with_name(name)))
         except OSError as error:
             connection.close()
-            raise Invalid(f"the socket {name!r} for files cannot be reached: {error}") from None
+            raise Invalid(
+                f"cannot copy files: cannot connect to the transfer socket {name!r}: {error}"
+            ) from None
         return connection
 
     async def write(
@@ -169,5 +171,5 @@ async def _ended(process: asyncio.subprocess.Process) -> None:
         raise named(error["name"], error["text"])
     except ValueError:
         raise Invalid(
-            f"the files of the container cannot be reached: {said.decode(errors='replace')[-300:]}"
+            f"cannot access the container's files: {said.decode(errors='replace')[-300:]}"
         ) from None

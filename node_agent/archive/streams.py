@@ -50,7 +50,7 @@ class _Resumed(io.RawIOBase):
     def readinto(self, buffer: Any, /) -> int:  # Any: a writable buffer
         size = self._begun.readinto(buffer) or self._connection.recv_into(buffer)
         if not size:
-            raise tarfile.ReadError("the client has gone away")
+            raise tarfile.ReadError("the client has disconnected")
         return size
 
 
@@ -77,7 +77,7 @@ class _Chunks(io.RawIOBase):
     def _next_size(self) -> int | None:
         found = _CHUNK.fullmatch(self._line() or self._line())  # an empty line ends the previous chunk
         if found is None:
-            raise tarfile.ReadError("the request's body is not in chunks")
+            raise tarfile.ReadError("the request body is not valid chunked encoding")
         if size := int(found[1], 16):
             return size
         while self._line():  # trailers

@@ -48,7 +48,7 @@ class NodeCommands:
 
     async def _probe(self, asked: ask.Probe, exchange: Exchange) -> Mapping[str, Any]:
         if len(asked.peers) > MOST_PROBED or not 0 <= asked.seconds <= LONGEST_PROBE:
-            raise Invalid(f"up to {MOST_PROBED} nodes are probed, for up to {LONGEST_PROBE:.0f} s")
+            raise Invalid(f"a network probe is limited to {MOST_PROBED} nodes and {LONGEST_PROBE:.0f} s")
         peers = [Peer(each["number"], each["address"]) for each in asked.peers]
         found = await self._network.probe(asked.number, peers, asked.seconds)
         return {str(number): asdict(answers) for number, answers in found.items()}

@@ -35,6 +35,9 @@ class Commands:
     def _request(self, command: NodeCommand) -> tuple[NodeRequest[object], Handler]:
         found = self._handlers.get(command.verb)
         if found is None:
-            raise Invalid(f"this node does not know the command {command.verb!r}: is its pyswarm older?")
+            raise Invalid(
+                f"this node does not know the command {command.verb!r}: it may run an older version; see "
+                "`pyswarm upgrade`"
+            )
         request, handler = found
         return read(request, command.args), handler

@@ -74,7 +74,7 @@ def _checked(changes: Mapping[str, Any]) -> Mapping[str, Any]:
         elif name == "log_format" and value in ("text", "json"):
             found[name] = value
         else:
-            raise Invalid(f"a node has no setting {name!r} that could become {value!r}")
+            raise Invalid(f"cannot set {name!r} to {value!r}: unknown node setting, or an invalid value")
     for text in found.get("generic_resources", ()):
         generic_resource(text)
     for url in found.get("registry_mirrors", ()):
@@ -90,6 +90,6 @@ def _check_free(address: str) -> None:
     try:
         socket.create_server((host, int(port))).close()
     except (ValueError, socket.gaierror):
-        raise Invalid(f"{address!r} is no address: write IP:PORT") from None
+        raise Invalid(f"invalid address {address!r}: use IP:PORT") from None
     except OSError as error:
         raise Conflict(f"this node cannot listen at {address}: {error.strerror}") from None

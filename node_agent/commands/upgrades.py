@@ -53,7 +53,7 @@ class Upgrades:
     async def take(self, name: str, digest: str, pieces: AsyncIterator[bytes]) -> None:
         """Handle `node.take`: store an uploaded package if its digest matches."""
         if Path(name).name != name or not name.endswith((".deb", ".whl")):
-            raise Invalid(f"{name!r} is the name of no package: it ends in .deb or .whl")
+            raise Invalid(f"invalid package name {name!r}: use a file name that ends in .deb or .whl")
         self._incoming.mkdir(parents=True, exist_ok=True, mode=0o700)
         found, size = hashlib.sha256(), 0
         target = self._incoming / name
@@ -67,8 +67,8 @@ class Upgrades:
         if size > LARGEST or found.hexdigest() != digest:
             target.unlink()
             if size > LARGEST:
-                raise Invalid(f"{name} has more than {LARGEST >> 20} MiB")
-            raise Invalid(f"{name} has not arrived as it was sent: try again")
+                raise Invalid(f"package {name} is larger than {LARGEST >> 20} MiB")
+            raise Invalid(f"package {name} was damaged in transfer (checksum mismatch): try again")
 
     def check(self, names: Sequence[str]) -> None:
         """Handle `node.upgrade` with `dry`: raise Invalid unless the uploaded packages can be installed."""
@@ -81,7 +81,7 @@ class Upgrades:
         """Handle `node.upgrade`: start the installer, and return once it runs independently. It will stop this
         agent."""
         if installing.read(self._directory).phase in ("installing", "trying") and self._works():
-            raise Conflict("this node is being upgraded already")
+            raise Conflict("this node is already being upgraded: wait for that upgrade to finish")
         job = installing.Job(
             state=self._config.state_dir,
             run=self._config.run_dir,
@@ -114,7 +114,7 @@ class Upgrades:
             if not (self._incoming / name).is_file() or Path(name).name != name:
                 raise Invalid(f"this node has no package {name!r}: send it first")
         if not names:
-            raise Invalid("name the packages to install")
+            raise Invalid("specify the packages to install")
         return [str(self._incoming / name) for name in names]
 
 

@@ -116,7 +116,8 @@ class Pulls:
                 await self._fetch_once(reference)
             except PyswarmError as error:
                 raise Invalid(
-                    f"{refusal}; nor does another node give it: {error}. If it was built in the cluster, deploy the "
+                    f"{refusal}; no other node could supply it either: {error}. If it was built in the "
+                    "cluster, deploy the "
                     "stack again or use `pyswarm image load`"
                 ) from error
 

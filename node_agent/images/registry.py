@@ -99,7 +99,7 @@ class Registry:
         headers, data = self._ask("GET", path, _pulling(reference), {"Accept": ", ".join(MANIFEST_TYPES)})
         found = f"sha256:{hashlib.sha256(data).hexdigest()}"
         if reference.digest not in ("", found):
-            raise Invalid(f"registry {self._host} sent another manifest than {reference.pull_name}")
+            raise Invalid(f"registry {self._host} sent a manifest that does not match {reference.pull_name}")
         if data.lstrip().startswith(b"<"):
             raise Invalid(f"registry {self._host} sent a web page, not the manifest of {reference.pull_name}")
         return Manifest(found, headers.get("content-type", ""), data)

@@ -319,7 +319,7 @@ class DnsServer:
             except (BlockingIOError, InterruptedError):
                 return
             except OSError as exc:
-                _log.debug("task %s: resolver cannot read: %s", client.task_id, exc)
+                _log.debug("task %s: cannot read a DNS query: %s", client.task_id, exc)
                 return
             reply = self._answer(client, data, tcp=False)
             if reply is None:

@@ -324,7 +324,7 @@ class NetworkManager:
             try:
                 await asyncio.to_thread(self._fabric.flush)
             except PyswarmError as exc:
-                _log.warning("connections to tasks that are gone could not be removed: %s", exc)
+                _log.warning("cannot remove the conntrack entries of stopped tasks: %s", exc)
             await asyncio.sleep(_FLUSH_PAUSE)
 
     async def _adopt(self, tasks: Mapping[str, Task]) -> None:
@@ -342,7 +342,7 @@ class NetworkManager:
             try:
                 sockets = await asyncio.to_thread(self._fabric.adopt, self._paths.netns(task_id))
             except OSError as exc:
-                _log.warning("task %s: its resolver cannot be served yet: %s", task_id, exc)
+                _log.warning("task %s: cannot serve DNS to it yet: %s", task_id, exc)
                 complete = False
                 continue
             self._serve(task, sockets, forwards=interfaces.reaches_outside(task, self._tables))

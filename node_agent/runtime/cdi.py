@@ -169,7 +169,9 @@ def _requested(request: DeviceRequest, devices: Devices, where: str) -> Sequence
     if request.count <= 0:
         return (f"{kind}={ALL}",) if f"{kind}={ALL}" in devices else tuple(d.name for d in there)
     if len(there) < request.count:
-        raise Invalid(f"{where}: this node has {len(there)} of {kind}, not {request.count}")
+        raise Invalid(
+            f"{where}: {request.count} devices of kind {kind} were requested, but this node has {len(there)}"
+        )
     return tuple(device.name for device in there[: request.count])
 
 

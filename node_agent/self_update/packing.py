@@ -92,7 +92,8 @@ def fitting(files: Sequence[str], here: Installed) -> Sequence[str]:
         return wheels
     if debs:
         raise Unpackable(
-            f"none of the packages is for its system ({here.system}): build one with `make deb` on such a machine, "
+            f"none of the packages matches the node's system ({here.system}): build one with `make deb` on "
+            "such a machine, "
             "and pass both"
         )
     if here.kind == "deb":

@@ -243,7 +243,9 @@ def filesystem_type(path: Path) -> int:
 def verify_tmpfs(path: Path) -> None:
     """Raise Fatal unless `path` is a tmpfs that only the current user can access."""
     if filesystem_type(path) != TMPFS_MAGIC:
-        raise Fatal(f"{path} is not a tmpfs: no secret is written there")
+        raise Fatal(f"{path} is not a tmpfs: refusing to write secrets to disk")
     found = path.stat()
     if found.st_uid != os.geteuid() or stat.S_IMODE(found.st_mode) & 0o077:
-        raise Fatal(f"{path} is open to others (mode {stat.S_IMODE(found.st_mode):04o}): chmod 0700 {path}")
+        raise Fatal(
+            f"{path} is accessible to other users (mode {stat.S_IMODE(found.st_mode):04o}): chmod 0700 {path}"
+        )

@@ -149,7 +149,7 @@ class TaskMounts:
             return BindMount(source=str(source), target=target, options=(how, propagation))
         whole = how == "rbind" and propagation == "rprivate" and mount.bind_read_only != "top"
         if mount.bind_read_only == "whole" and not whole:
-            raise Invalid(f"{target}: a bind is read-only as a whole with `rprivate` propagation alone")
+            raise Invalid(f"{target}: a recursively read-only bind mount requires `rprivate` propagation")
         read_only = "rro" if whole else "ro"
         return BindMount(source=str(source), target=target, options=(how, propagation, read_only))
 
@@ -161,7 +161,7 @@ class TaskMounts:
         if asked.is_socket():
             return asked
         raise Invalid(
-            f"nothing serves Docker's API on this node ({asked}): let the service run on managers, or label the node "
+            f"this node has no Docker socket ({asked}): constrain the service to managers, or label the node "
             f"{docker_socket.NODE_LABEL}=true"
         )
 

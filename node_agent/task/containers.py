@@ -51,7 +51,9 @@ class Containers:
     async def update(self, asked: Target) -> None:
         """Apply the resource limits in a standalone container's spec. Raises Invalid."""
         if asked.container is None:
-            raise Invalid("the limits of a service's container are its service's")
+            raise Invalid(
+                "this container belongs to a service: change its limits with `pyswarm service update`"
+            )
         await self._worker.limit(asked.container)
 
     async def connected(self, container: str, networks: Collection[str]) -> None:

@@ -141,9 +141,7 @@ class Preparation:
 
     def _shared_memory(self, owner: Task) -> BindMount:
         if owner.spec.container.ipc_mode != "shareable":
-            raise Invalid(
-                f"ipc: {owner.service_name} keeps its shared memory to itself: give it `ipc: shareable`"
-            )
+            raise Invalid(f"ipc: {owner.service_name} has a private IPC namespace: give it `ipc: shareable`")
         return shared_memory(self._context.paths.shm(owner.id))
 
 

@@ -163,7 +163,7 @@ class Supervisor:
 
         For a started container the step is retried after a pause. A task that has not started fails, so that it can be
         scheduled on another node."""
-        _log.warning("task %s: %s: the node lacks something: %s", self.id, step.value, error)
+        _log.warning("task %s: %s: the node ran out of a resource: %s", self.id, step.value, error)
         if self.container == "started":
             await asyncio.sleep(self._options.lack_pause)
         else:
@@ -323,7 +323,7 @@ class Supervisor:
         except TimeoutError:
             waited = f"{self._options.attach_timeout:.0f} seconds"
             raise Unavailable(
-                f"nobody attached to the container within {waited}: it was not started"
+                f"no client attached to the container within {waited}: it was not started"
             ) from None
 
     def _health_policy(self) -> HealthPolicy | None:
@@ -375,7 +375,7 @@ class Supervisor:
 
     async def _thaw(self) -> None:
         if self.status.paused:
-            await attempt("let it go on", self.id, self.pause(False))
+            await attempt("unpause it", self.id, self.pause(False))
 
     async def restart(self, how: Stopping = STOP_PER_SPEC) -> None:
         """Stop the container's process and start it again, keeping its writable layer, addresses and ports.
@@ -383,7 +383,8 @@ class Supervisor:
         Raises Unavailable if a previous agent started the task, because its launch data is then missing."""
         if self._launch is None:
             raise Unavailable(
-                f"task {self.id} was started by a former agent: replace it with `pyswarm service update --force`"
+                f"task {self.id} was started before the agent restarted, and cannot be restarted in place: "
+                "replace it with `pyswarm service update --force`"
             )
         if self._restarting is None:
             self._restarting = asyncio.get_running_loop().create_future()

@@ -302,7 +302,7 @@ def _open_directory(root: Path, name: bytes, *, create: bool = False) -> int:
     for part in filter(None, name.split(b"/")):
         with _closing(current) as parent:
             if part == b"..":
-                raise OSError(errno.EINVAL, "the name leads out of the volume")
+                raise OSError(errno.EINVAL, "the path points outside the volume")
             if create:
                 with suppress(FileExistsError):
                     os.mkdir(part, 0o700, dir_fd=parent)  # tar sets its owner and mode later

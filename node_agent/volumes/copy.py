@@ -203,7 +203,7 @@ class VolumeSender:
     async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
         """Do the part of a pass that needs no freeze, and clean up after it however it ends."""
         if since and not self.knows(since):
-            raise Conflict(f"nothing is known of the pass {since!r}: begin anew")
+            raise Conflict(f"the previous transfer {since!r} is unknown on this node: a full copy is needed")
         self._notes.mkdir(mode=0o700, exist_ok=True)
         work, manifests = self._notes / f"{number}.work", self._notes / f"{number}.blocks"
         await asyncio.to_thread(self._tidy, number)

@@ -86,7 +86,7 @@ class VolumeMoves:
             try:
                 self._settle_journal(journal)
             except (OSError, ValueError, PyswarmError) as error:
-                log.warning("cannot finish settling the replicas in %s: %s", journal, error)
+                log.warning("cannot finish the interrupted replica update recorded in %s: %s", journal, error)
         partial_copies = (
             each for each in self._root.glob("*/arriving") if not (each.parent / RECEIVED).exists()
         )
@@ -158,7 +158,7 @@ class VolumeMoves:
     def hold(self, hooks: Mapping[str, FreezeHooks], report: Callable[[float], object] = float) -> Still:
         """Return a function that freezes these volumes; see `VolumeFreezer.hold`."""
         if self.freezer is None:
-            raise Unavailable("the agent is just starting")
+            raise Unavailable("the agent is still starting: try again in a moment")
         return partial(self.freezer.hold, hooks, report)
 
     async def restore(self, repository: Repository, snapshot: str, number: str = "") -> str:
@@ -221,7 +221,9 @@ class VolumeMoves:
             home = self._root / check_name(name)
             received = home / RECEIVED
             if since and (not received.exists() or received.read_text() != since):
-                raise Conflict(f"volume {name}: the pass {since!r} did not arrive here: begin anew")
+                raise Conflict(
+                    f"volume {name}: the previous transfer {since!r} did not arrive on this node: a full copy is needed"
+                )
             received.unlink(missing_ok=True)
             home.mkdir(parents=True, exist_ok=True)
             arriving = home / "arriving"

@@ -251,7 +251,7 @@ def _run_transfer(work: Callable[[], None]) -> None:
     try:
         work()
     except (OSError, ValueError) as error:
-        raise Unavailable(f"the connection between the nodes broke off: {error}") from None
+        raise Unavailable(f"the connection between the nodes was lost: {error}") from None
 
 
 def _call(address: str, port: int) -> socket.socket:

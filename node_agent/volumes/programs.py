@@ -117,4 +117,4 @@ async def ended(
     if await process.wait() not in well or reason:
         words = "; ".join(line.decode(errors="replace").strip() for line in last)
         error = Conflict if process.returncode == conflict else Invalid
-        raise error(reason or words or f"a program ended with code {process.returncode}")
+        raise error(reason or words or f"a volume helper process exited with code {process.returncode}")

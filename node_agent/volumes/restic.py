@@ -49,11 +49,14 @@ class Repository:
             name, equals, value = line.partition("=")
             if not equals or not _VARIABLE.match(name):
                 raise Invalid(
-                    f"line {number} of the backup's secret is not NAME=value with a variable of restic's"
+                    f"line {number} of the backup's secret must be NAME=value, where NAME is one of restic's "
+                    "environment variables"
                 )
             found[name] = value
         if not any(name.startswith("RESTIC_PASSWORD") for name in found):
-            raise Invalid("the backup's secret has no RESTIC_PASSWORD, under which the backups are encrypted")
+            raise Invalid(
+                "the backup's secret has no RESTIC_PASSWORD: add it, because restic encrypts the backups with it"
+            )
         return {**found, "RESTIC_REPOSITORY": self.to, "RESTIC_CACHE_DIR": str(cache)}
 
 

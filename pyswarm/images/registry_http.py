@@ -268,8 +268,8 @@ class RegistryHost:
             raise Unavailable(f"registry {self.host} sent no usable token service ({realm!r})")
         if self._credentials and not self._unverified and not realm.startswith("https://"):
             raise Unavailable(
-                f"registry {self.host} wants its login sent to {realm}, unencrypted: nothing was sent. To allow it, "
-                "name the registry among the insecure ones"
+                f"registry {self.host} wants its login sent to {realm}, unencrypted: nothing was sent. To "
+                "allow it, run `pyswarm node update --insecure-registry-add`"
             )
         query = {"service": parameters.get("service", ""), **({"scope": scope} if scope else {})}
         _, body = self._open(self._token_request(realm, query))

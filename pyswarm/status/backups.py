@@ -22,7 +22,7 @@ def choose_backup(backups: Sequence[Backup], wanted: str) -> Backup:
         last = (
             ", ".join(f"{each['id'][:8]} ({rfc3339(each['time'])[:16]})" for each in backups[-5:]) or "none"
         )
-        raise NotFound(f"{len(found) or 'none'} of its backups are called {wanted!r}; the last ones: {last}")
+        raise NotFound(f"{len(found) or 'no'} backups match the id {wanted!r}; the most recent are: {last}")
     return found[0]
 
 

@@ -595,7 +595,7 @@ def parse_token(text: str) -> JoinToken:
     if len(digest) != _DIGEST_LENGTH or len(secret) != _SECRET_LENGTH:
         raise Invalid("the join token is cut short or damaged: copy it whole")
     if not re.fullmatch("[0-9a-z]*", digest + secret):
-        raise Invalid("the join token has characters that no token has: copy it whole")
+        raise Invalid("the join token contains invalid characters: copy it again")
     return JoinToken(digest, secret)
 
 

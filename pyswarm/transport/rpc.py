@@ -249,7 +249,7 @@ def _fitting(text: str) -> str:
 
 def _check(method: Method, peer: Peer) -> None:
     if peer.role not in method.roles:
-        raise PermissionDenied(f"{method.service}.{method.name} is not for the role {peer.role!r}")
+        raise PermissionDenied(f"{method.service}.{method.name} is not allowed for the role {peer.role!r}")
 
 
 def _unary(

@@ -42,7 +42,7 @@ class LocalStub:
     async def unary(self, name: str, request: object, *, timeout: float | None = None) -> Any:
         answers = [*self._call(name, [request], timeout or self._timeout)]
         if len(answers) != 1:
-            raise NotUnderstood(f"{len(answers)} answers to one question")
+            raise NotUnderstood(f"{len(answers)} responses to one request")
         return answers[0]
 
     async def stream(self, name: str, request: object) -> AsyncIterator[Any]:
@@ -146,7 +146,7 @@ def _unpadded(data: bytes, flags: int) -> bytes:
 def _check(trailers: dict[str, str]) -> None:
     status = trailers.get("grpc-status", "")
     if not status.isdecimal():
-        raise NotUnderstood(f"an answer without a status: {trailers}")
+        raise NotUnderstood(f"the response has no gRPC status: {trailers}")
     if int(status):
         raise of_status(
             int(status),
@@ -163,7 +163,7 @@ def _fields(block: bytes) -> dict[str, str]:
     try:
         return dict(_literal_headers(block))
     except IndexError:
-        raise NotUnderstood("headers that are cut off") from None
+        raise NotUnderstood("truncated HTTP/2 headers") from None
 
 
 def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
@@ -174,7 +174,7 @@ def _literal_headers(block: bytes) -> Iterator[tuple[str, str]]:
         if first & 0x80:  # name and value by reference
             number, at = _number(block, at, 7)
             if number > 61:
-                raise NotUnderstood("a header by reference to one that nobody has kept")
+                raise NotUnderstood("an HTTP/2 header refers to the dynamic table, which is not supported")
             continue
         if first & 0xE0 == 0x20:  # a table size update
             _, at = _number(block, at, 5)
@@ -205,6 +205,6 @@ def _number(block: bytes, at: int, bits: int) -> tuple[int, int]:
 
 def _string(block: bytes, at: int) -> tuple[str, int]:
     if block[at] & 0x80:
-        raise NotUnderstood("a header in Huffman's code, which gRPC's servers do not use")
+        raise NotUnderstood("a Huffman-coded HTTP/2 header, which is not supported")
     size, at = _number(block, at, 7)
     return block[at : at + size].decode("latin-1"), at + size

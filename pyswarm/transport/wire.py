@@ -59,7 +59,7 @@ def _strip_optional(hint: Any) -> tuple[Any, bool]:
     if get_origin(hint) in (typing.Union, types.UnionType):
         rest = [arg for arg in get_args(hint) if arg is not type(None)]
         if len(rest) != 1:
-            raise TypeError(f"only `X | None` can travel, not {hint}")
+            raise TypeError(f"only `X | None` can be serialized, not {hint}")
         return rest[0], True
     return hint, False
 

@@ -58,4 +58,4 @@ def invalid_fields(spec: NetworkSpec) -> Iterator[FieldProblem]:
             "give the subnet of the interface's network, and an ip_range in it that no DHCP server assigns",
         )
     if spec.ingress:
-        yield FieldProblem(("ingress",), "the routing mesh is an overlay network")
+        yield FieldProblem(("ingress",), "the ingress network must use the overlay driver")

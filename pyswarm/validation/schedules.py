@@ -128,7 +128,7 @@ def parse(text: str, time_zone: str = "") -> Schedule:
     if said.startswith("@every"):
         return Schedule(zone, every=_every(text, said.removeprefix("@every").strip()))
     if said.startswith("@"):
-        raise Invalid(f"schedule {text!r}: unknown; there are {', '.join(sorted(MACROS))} and @every 1h30m")
+        raise Invalid(f"schedule {text!r}: unknown macro: use {', '.join(sorted(MACROS))} or @every 1h30m")
     words = said.split()
     if len(words) != len(_FIELDS):
         raise Invalid(

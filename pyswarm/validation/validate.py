@@ -127,51 +127,60 @@ def volume(spec: VolumeSpec) -> None:
 
 
 def _kept(spec: VolumeSpec) -> Problems:
-    """What is said of copies and backups."""
+    """Yield the problems with a volume's copy and backup settings."""
     copied, backup = spec.copies > 1, spec.backup
     if copied and spec.per_node:
-        yield FieldProblem(("copies",), "each node has its own (per_node): leave one of the two out")
+        yield FieldProblem(
+            ("copies",),
+            "cannot be used with per_node, which gives each node its own volume: remove one of them",
+        )
     if backup is not None and spec.per_node:
         yield FieldProblem(
-            ("backup",), "each node has its own volume (per_node): remove one of the two settings"
+            ("backup",),
+            "cannot be used with per_node, which gives each node its own volume: remove one of them",
         )
     if (copied or backup) and (spec.driver.options.get("device") or spec.driver.options.get("type")):
         yield FieldProblem(
-            ("copies",), "copies and backup: the content is not on the node: leave them out", names_field=True
+            ("copies",),
+            "copies and backup: not supported for a volume with a `type` or `device` option: remove them",
+            names_field=True,
         )
     if not copied and (spec.every or spec.failover is not None):
         yield FieldProblem(
             ("every",),
-            "every and failover: there is no copy on another node: say `copies: 2`",
+            "every and failover: these need a copy on another node: set `copies: 2`",
             names_field=True,
         )
     if not copied and not backup and (spec.before or spec.after):
         yield FieldProblem(
             ("before",),
-            "before and after: they run for copies and backups: say `copies: 2` or `backup`",
+            "before and after: these commands run only for copies and backups: set `copies: 2` or `backup`",
             names_field=True,
         )
     if spec.every and spec.every < LEAST_COPY_EVERY:
         yield FieldProblem(("every",), f"must be {LEAST_COPY_EVERY:.0f}s or more")
     if spec.failover is not None and spec.failover < LEAST_FAILOVER:
         yield FieldProblem(
-            ("failover",), f"must be {LEAST_FAILOVER:.0f}s or more: a node that is cut off has to notice"
+            ("failover",),
+            f"must be {LEAST_FAILOVER:.0f}s or more, so that an isolated node has time to stop its services",
         )
     if backup is None:
         return
     if not _REPOSITORY.match(backup.to):
         yield FieldProblem(
             ("backup", "to"),
-            f"{backup.to!r} is no place for backups: name an absolute path, sftp:user@host:/path or "
+            f"{backup.to!r} is not a valid backup destination: use an absolute path, sftp:user@host:/path or "
             "s3:https://host/bucket",
         )
     if not backup.secret:
-        yield FieldProblem(("backup", "secret"), "name the secret with RESTIC_PASSWORD")
+        yield FieldProblem(("backup", "secret"), "specify the secret that contains RESTIC_PASSWORD")
     if backup.every and backup.every < LEAST_BACKUP_EVERY:
         yield FieldProblem(("backup", "every"), f"must be {LEAST_BACKUP_EVERY:.0f}s or more")
     for span, count in backup.keep.items():
         if span not in KEEP or not count.isdecimal() or int(count) < 1:
-            yield FieldProblem(("backup", "keep"), f"{span}: {count}: say how many, for {', '.join(KEEP)}")
+            yield FieldProblem(
+                ("backup", "keep"), f"{span}: {count}: use a count of 1 or more, for one of {', '.join(KEEP)}"
+            )
 
 
 def secret(spec: SecretSpec) -> None:
@@ -195,9 +204,11 @@ def cluster(spec: ClusterSpec) -> None:
 
 def _cluster(spec: ClusterSpec) -> Problems:
     if not spec.heartbeat_period >= 0.1:  # so that NaN is refused too
-        yield FieldProblem(("heartbeat_period",), "at least 100 ms")
+        yield FieldProblem(("heartbeat_period",), "must be at least 100 ms")
     if not spec.heartbeat_grace >= 2:
-        yield FieldProblem(("heartbeat_grace",), "at least 2 periods, or busy nodes count as dead")
+        yield FieldProblem(
+            ("heartbeat_grace",), "must be at least 2 heartbeat periods, or busy nodes would be marked down"
+        )
     if not spec.node_cert_expiry >= 3600:
         yield FieldProblem(("node_cert_expiry",), "at least 1h")
     for name in ("snapshot_interval", "slow_follower_entries"):
@@ -210,10 +221,12 @@ def _cluster(spec: ClusterSpec) -> Problems:
     for index, ca in enumerate(spec.external_cas):
         if ca.protocol != "cfssl" or not ca.url.startswith("https://"):
             yield FieldProblem(
-                ("external_cas", index), "must be of protocol cfssl, with a URL that begins with https://"
+                ("external_cas", index), "must use the protocol cfssl, with a URL that begins with https://"
             )
     if spec.ui_addr and not _is_address(spec.ui_addr):
-        yield FieldProblem(("ui_addr",), f"{spec.ui_addr!r} is no address to listen on: write 0.0.0.0:8443")
+        yield FieldProblem(
+            ("ui_addr",), f"{spec.ui_addr!r} is not a valid listen address: use IP:PORT, such as 0.0.0.0:8443"
+        )
     if spec.default_log_driver is not None and (text := log_problem(spec.default_log_driver)):
         yield FieldProblem(("default_log_driver",), text)
     yield from _pools(spec.default_address_pool)
@@ -266,7 +279,9 @@ def _named(name: str, longest: int = _OBJECT_NAME_MAX) -> Problems:
 def _payload(spec: SecretSpec | ConfigSpec, limit: int, what: str) -> Problems:
     yield from _named(spec.name)
     if not 0 < len(spec.data) <= limit:
-        yield FieldProblem(("data",), f"a {what} holds 1 to {limit} bytes, this one {len(spec.data)}")
+        yield FieldProblem(
+            ("data",), f"a {what} must have 1 to {limit} bytes, but this one has {len(spec.data)}"
+        )
 
 
 def _service(spec: ServiceSpec) -> Problems:
@@ -358,7 +373,9 @@ def _resources(resources: ResourceRequirements) -> Problems:
             ("resources", "reservations", "cpus"), "more than the limit, so no task could ever use it"
         )
     if reserved.pids:
-        yield FieldProblem(("resources", "reservations", "pids"), "only a limit can be set")
+        yield FieldProblem(
+            ("resources", "reservations", "pids"), "pids cannot be reserved: set a limit instead"
+        )
     for generic in reserved.generic:
         if generic.value <= 0 and not generic.string_value:
             yield FieldProblem(
@@ -431,7 +448,8 @@ def _files(where: FieldPath, files: Iterable[FileReference]) -> Problems:
             yield FieldProblem((*where, index, "target"), f"{target!r} must not contain '..'")
         if target in targets:
             yield FieldProblem(
-                (*where, index, "target"), f"{targets[target]} and {file.source_name} both go to {target}"
+                (*where, index, "target"),
+                f"{targets[target]} and {file.source_name} are both mounted at {target}",
             )
         targets[target] = file.source_name
         for name, value in (("uid", file.uid), ("gid", file.gid)):
@@ -477,11 +495,12 @@ def _mode(spec: ServiceSpec) -> Problems:
         yield from _own_volumes(spec)
     elif spec.volumes_move_after is not None:
         yield FieldProblem(
-            ("volumes_move_after",), "only slots with volumes_per_slot wait for the node of their volumes"
+            ("volumes_move_after",),
+            "applies only to services with volumes_per_slot: set that, or remove this setting",
         )
     if spec.autoscale is not None:
         if mode.kind != "replicated":
-            yield FieldProblem(("autoscale",), "only replicated services have a number of replicas to change")
+            yield FieldProblem(("autoscale",), "only replicated services can be autoscaled")
         yield from _autoscale(spec, spec.autoscale)
 
 

@@ -109,7 +109,7 @@ def test_tokens_that_are_not_right(target: Cluster, tmp_path: Path) -> None:
         (manager[:30], "not a join token"),
         (manager.replace("-", "", 1), "not a join token"),
         (f"SWMTKN-1-{'0' * 50}-{manager[-25:]}", "not the one that the join token names"),
-        (f"{manager[:-25]}{manager[-25:].upper()}", "characters that no token has"),
+        (f"{manager[:-25]}{manager[-25:].upper()}", "contains invalid characters"),
         ("", "not a join token"),
     ):
         options = JoinOptions(

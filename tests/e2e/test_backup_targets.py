@@ -47,7 +47,7 @@ def there_and_back(shared: Cluster, directory: Path, name: str, to: str, secret:
         shared.cli("exec", f"{name}_db.1", "rm", "/data/rows")
         refused = shared.run_cli("volume", "restore", "--snapshot", "0123abcd", f"{name}_data")
         assert len(shared.tasks(f"{name}_db")) == 1, "nothing was stopped for it"
-        assert "none of its backups" in refused.stderr
+        assert "no backups match the id" in refused.stderr
         shared.cli("volume", "restore", f"{name}_data")
         shared.wait_running(f"{name}_db", 1)
         assert shared.cli("exec", f"{name}_db.1", "cat", "/data/rows") == "ten\n"

@@ -569,7 +569,7 @@ def test_dockers_socket_on_a_worker_that_is_trusted(swarm: LabCluster, tmp_path:
     (tmp_path / "compose.yml").write_text(SOCKET)
     try:
         said = swarm.run_cli("stack", "deploy", "-c", str(tmp_path / "compose.yml"), "sock")
-        assert (said.returncode, "leaves out w1, w2" in said.stderr) == (0, True), said.stderr
+        assert (said.returncode, "does not run on w1, w2" in said.stderr) == (0, True), said.stderr
         assert swarm.where(swarm.running("sock_agent")) == ["m1"]
         swarm.cli("node", "update", "--label-add", "pyswarm.docker-socket=true", "w1")
         until(lambda: swarm.on("sock_agent", "w1"), "it runs on the worker, too")

@@ -148,7 +148,7 @@ def test_the_doctor_sees_what_is_between_the_nodes_and_mends_it(swarm: LabCluste
     chain = "add table inet fw; add chain inet fw in { type filter hook input priority 0; }"
     rule = f"{chain}; add rule inet fw in udp dport 4789 drop"
     assert worker.exec("nft", rule).returncode == 0
-    assert "between w1 and the other nodes no VXLAN packets pass" in " ".join(told().split())
+    assert "VXLAN packets are blocked between w1 and the other nodes" in " ".join(told().split())
     assert worker.exec("nft", "delete table inet fw").returncode == 0
 
 

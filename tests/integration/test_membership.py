@@ -74,7 +74,7 @@ async def test_growing_to_three_and_shrinking_to_one(group: Group) -> None:
     survivors = group.membership(*rest)
     await when_ready(lambda: survivors.remove(leader.config.name))
     assert leader.supervision is not None
-    with pytest.raises(MemberRemoved, match="removed this one from their group"):
+    with pytest.raises(MemberRemoved, match="removed this manager from Raft"):
         await within(leader.supervision)
     await when_ready(lambda: survivors.remove(leader.config.name))
     last = rest[1]
@@ -198,9 +198,9 @@ async def test_join_that_never_starts_can_be_repeated_or_removed(group: Group) -
     plan = await membership.add("m2", "https://127.0.0.12:1")
     assert plan.initial_cluster == {"m1": first.config.peer_url, "m2": "https://127.0.0.12:1"}
     assert await membership.add("m2", "https://127.0.0.12:1") == plan
-    with pytest.raises(Unavailable, match="another manager that is joining"):
+    with pytest.raises(Unavailable, match="another manager to finish joining"):
         await membership.add("m3", "https://127.0.0.13:1")
-    with pytest.raises(Unavailable, match=r"waiting until|cannot change"):
+    with pytest.raises(Unavailable, match=r"waiting until|cannot add or remove a manager"):
         await membership.promote(plan.member_id)
     await group.store(first).commit([Put(task("t1"))])  # the learner does not count
     await membership.remove(plan.member_id)

@@ -226,7 +226,7 @@ async def test_only_managers_with_a_record_may_join(cluster: Cluster) -> None:
     root = cluster.group.root
     pair = issue(root, Subject("w1", "worker", CLUSTER), time.time())
     stub = cluster.stub(TLS(root.cert, pair.cert, pair.key))
-    with pytest.raises(PermissionDenied, match="not for the role 'worker'"):
+    with pytest.raises(PermissionDenied, match="not allowed for the role 'worker'"):
         await stub.unary("Raft.Join", JoinRaftRequest(peer_url="https://127.0.0.99:1"))
     member = await cluster.new()
     for url in ("", "http://127.0.0.1:1", "https://127.0.0.1", "nonsense"):

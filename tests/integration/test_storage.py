@@ -462,7 +462,7 @@ async def test_dockers_socket_is_that_of_the_manager_here(lab: Lab, lower: Path)
         mounts=(Mount(type="bind", source="/run/docker.sock", target="/var/run/docker.sock", read_only=True),)
     )
     if not Path("/run/docker.sock").exists():
-        with pytest.raises(Invalid, match=r"nothing serves Docker's API on this node"):
+        with pytest.raises(Invalid, match=r"this node has no Docker socket"):
             await prepare(storage, lower, wanted)
     with socket.socket(socket.AF_UNIX) as listening:
         listening.bind(str(own))
@@ -658,7 +658,7 @@ def test_the_tmpfs_is_ours_alone(lab: Lab) -> None:
     assert mounts.filesystem_type(run) == mounts.TMPFS_MAGIC
     assert stat.S_IMODE(run.stat().st_mode) == 0o700
     run.chmod(0o755)
-    with pytest.raises(Fatal, match="open to others"):
+    with pytest.raises(Fatal, match="accessible to other users"):
         mounts.verify_tmpfs(run)
     tmpfs.remove(run)
     assert not run.exists()

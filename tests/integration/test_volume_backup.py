@@ -57,7 +57,7 @@ async def test_what_was_saved_comes_back(tmp_path: Path) -> None:
         await backups.load(repository, snapshot, tmp_path / "back")
         assert _seen(tmp_path / "back") == then
     for volume, snapshot in (("another", first), ("data", "--help")):
-        with pytest.raises(NotFound, match="none of its backups"):
+        with pytest.raises(NotFound, match="no backups match the id"):
             await backups.load(replace(repository, volume=volume), snapshot, tmp_path / "back")
     _die_at_work(repository, tmp_path, "backup", "--stdin")
     await _save(backups, repository, data, still, {"last": "2"})

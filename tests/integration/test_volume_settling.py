@@ -67,7 +67,7 @@ async def test_a_copy_takes_the_place_of_a_copy_alone(tmp_path: Path) -> None:
 
     other.write("written here while the home was away")
     home.write("third")
-    with pytest.raises(Conflict, match="did not arrive here"):
+    with pytest.raises(Conflict, match="did not arrive on this node"):
         await _copied(home, other, "3", "2")
     kept = await _copied(home, other, "4")
     assert other.file().read_text() == "third"

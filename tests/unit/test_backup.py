@@ -49,8 +49,8 @@ def test_damage_is_found_and_named(tmp_path: Path) -> None:
     whole = zlib.decompress(good[len(MAGIC) :])
     middle = len(good) // 2
     for bad, reason in (
-        (b"hello", "not a backup"),
-        (b"", "not a backup"),
+        (b"hello", "not a pyswarm backup"),
+        (b"", "not a pyswarm backup"),
         (good[:-5], "damaged or cut short"),
         (good[:middle] + bytes((good[middle] ^ 0x55,)) + good[middle + 1 :], "damaged"),
         (MAGIC + zlib.compress(whole[:100] + b"x" + whole[101:]), "checksum"),

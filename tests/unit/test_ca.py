@@ -247,7 +247,7 @@ async def test_concurrent_change_of_the_record_is_not_lost(
 
 async def test_before_the_cluster_has_a_record(authority: Authority) -> None:
     service = CAService(MemoryStore(), authority, Clock(), lambda: ())
-    with pytest.raises(NotFound, match="has not been created yet"):
+    with pytest.raises(NotFound, match="is still initializing"):
         await service.get_root_ca(Empty(), ANYONE)
 
 

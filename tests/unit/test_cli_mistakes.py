@@ -31,7 +31,7 @@ MISTAKES = [
     ("stack deploy -c missing.yml shop", "missing.yml", "no such file"),
     ("stack deploy -c tabs.yml shop", "tabs.yml:2:1: tabs", "use spaces"),
     ("stack deploy -c typo.yml shop", "typo.yml:3:5", 'did you mean "image"?'),
-    ("stack deploy -c ports.yml shop", "one number too many", "[ADDRESS:]PUBLISHED:TARGET"),
+    ("stack deploy -c ports.yml shop", "an extra port number", "[ADDRESS:]PUBLISHED:TARGET"),
     ("stack deploy -c constraint.yml shop", "has no operator", "key==value"),
     ("stack deploy -c network.yml shop", 'network "front" is not defined', "top-level"),
     ("stack deploy -c memory.yml shop", '"lots" is not a size', "k, m or g"),

@@ -662,12 +662,12 @@ def test_a_volume_that_outlives_its_node(stack: Convert) -> None:
 @pytest.mark.parametrize(
     ("said", "words"),
     [
-        ("{copies: 2, per_node: true}", "each node has its own"),
-        ("{every: 5m}", "say `copies: 2`"),
+        ("{copies: 2, per_node: true}", "gives each node its own"),
+        ("{every: 5m}", "set `copies: 2`"),
         ("{copies: 2, every: 1s}", "every: must be 10s or more"),
         ("{copies: 2, failover: 5s}", "failover: must be 30s or more"),
-        ("{before: sync}", "they run for copies and backups"),
-        ("{backup: {to: backups, secret: s}}", "is no place for backups"),
+        ("{before: sync}", "run only for copies and backups"),
+        ("{backup: {to: backups, secret: s}}", "is not a valid backup destination"),
         ("{backup: {to: /b, secret: s, keep: {secondly: 1}}}", "secondly"),
         ("{backup: {to: /b}}", "secret"),
     ],
@@ -692,7 +692,7 @@ def test_what_is_said_of_copies_and_backups_is_checked(stack: Convert, said: str
             "backup cannot",
         ),
         ("volumes: ['data:/d:ro'], deploy: {mode: global}", "{copies: 2}", "{}", ""),
-        ("", "{per_node: true, backup: {to: /b, secret: s}}", "{}", "each node has its own"),
+        ("", "{per_node: true, backup: {to: /b, secret: s}}", "{}", "gives each node its own"),
     ],
 )
 def test_protection_that_cannot_take_effect_is_refused(stack: Convert, other, data, logs, words) -> None:

@@ -203,7 +203,9 @@ async def test_a_body_that_has_come_whole_leaves_the_connection_as_it_is(tmp_pat
     assert it.got == [HEAD, HEAD] and not it.lent.is_set()
 
 
-@pytest.mark.parametrize(("rest", "said"), [(b"5\r\nab", b"has gone away"), (b"-5\r\n", b"is not in chunks")])
+@pytest.mark.parametrize(
+    ("rest", "said"), [(b"5\r\nab", b"has disconnected"), (b"-5\r\n", b"is not valid chunked encoding")]
+)
 async def test_a_body_that_breaks_off_is_an_error(tmp_path, monkeypatch, rest, said):
     async with uploading(tmp_path, monkeypatch) as it:
         it.writer.write(HEAD + b"2\r\nab\r\n")

@@ -182,7 +182,7 @@ def test_the_platforms_of_an_index(host: str) -> None:
     assert registry.platforms(app(host), manifest) == [
         {"architecture": "arm", "os": "linux", "variant": "v7"}
     ]
-    with pytest.raises(Invalid, match="sent another manifest"):
+    with pytest.raises(Invalid, match="sent a manifest that does not match"):
         registry.manifest(parse(f"{host}/team/app@{DIGEST}"))
 
 

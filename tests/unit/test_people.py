@@ -385,7 +385,7 @@ async def test_a_service_with_power_is_the_operators_to_scale_not_to_change():
         one = replace(task("t1", "n1"), service_id=made.id, spec=made.spec.task, status=running)
         await c.leader.put(replace(one, service_labels=made.spec.labels))
         start = ExecInputMessage(start=ExecStart(task="t1", argv=("sh",)), kind="start")
-        with pytest.raises(PermissionDenied, match="may not enter"):
+        with pytest.raises(PermissionDenied, match="may not exec in or attach to"):
             await anext(c.api.exec(messages(start), ann))
         for verb in ("task.read", "task.write", "image.build", "node.doctor", "volume.send", "made.up"):
             with pytest.raises(PermissionDenied):

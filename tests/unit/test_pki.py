@@ -221,7 +221,7 @@ def test_token_has_swarms_form_and_parses_back() -> None:
         (f"SWMTKN-2-{'a' * 50}-{'b' * 25}", "version '2'"),
         (f"SWMTKN-1-{'a' * 49}-{'b' * 25}", "cut short"),
         (f"SWMTKN-1-{'a' * 50}-{'b' * 24}", "cut short"),
-        (f"SWMTKN-1-{'a' * 50}-{'B' * 25}", "characters that no token has"),
+        (f"SWMTKN-1-{'a' * 50}-{'B' * 25}", "contains invalid characters"),
     ],
 )
 def test_damaged_token_is_explained_without_repeating_it(text: str, reason: str) -> None:

@@ -17,10 +17,12 @@ def told(answers: dict[tuple[str, str], dict[str, object]]) -> list[str]:
 
 def test_each_fault_is_told_once() -> None:
     assert told({}) == []
-    assert told({("m1", "w1"): SILENT}) == ["between m1 and w1 no VXLAN packets pass"]
-    assert told({("m1", "w1"): SILENT, ("w1", "m1"): SILENT}) == ["between m1 and w1 no VXLAN packets pass"]
+    assert told({("m1", "w1"): SILENT}) == ["VXLAN packets are blocked between m1 and w1"]
+    assert told({("m1", "w1"): SILENT, ("w1", "m1"): SILENT}) == [
+        "VXLAN packets are blocked between m1 and w1"
+    ]
     lost = {pair: SILENT for pair in permutations(("m1", "m2", "w1"), 2) if "w1" in pair}
-    assert told(lost) == ["between w1 and the other nodes no VXLAN packets pass"]
+    assert told(lost) == ["VXLAN packets are blocked between w1 and the other nodes"]
     narrow = {"delay": 0.0005, "large": False}
     assert told({("m1", "m2"): narrow}) == ["between m1 and m2 small packets pass, and large ones are lost"]
     assert told({("m1", "m2"): {"delay": 0.25, "large": True}}) == [

@@ -54,7 +54,12 @@ def test_no_node_is_upgraded_beside_one_that_is_not_well() -> None:
             ["p_1+debian12_amd64.deb"],
         ),
         ("checkout", "debian12_amd64", ["p_1+debian12_amd64.deb"], ["p_1+debian12_amd64.deb"]),
-        ("deb", "debian12_amd64", ["p_1+debian12_arm64.deb"], "none of the packages is for its system"),
+        (
+            "deb",
+            "debian12_amd64",
+            ["p_1+debian12_arm64.deb"],
+            "none of the packages matches the node's system",
+        ),
         ("deb", "debian12_amd64", ["p.whl"], "a wheel cannot replace that"),
         ("checkout", "debian12_amd64", ["p.whl"], "update /src with git"),
     ],

@@ -149,7 +149,10 @@ BAD: list[tuple[ServiceSpec, str]] = [
     (replace(JOB, cron=CronSchedule(schedule="@daily", time_zone="Mars/Base")), "Mars/Base"),
     (replace(JOB, cron=CronSchedule(schedule="@daily", history=-1)), "history cannot be negative"),
     (replace(GOOD, volumes_per_slot=True), "volumes_per_slot: the service mounts no named volume"),
-    (replace(GOOD, volumes_move_after=1.0), "volumes_move_after: only slots with volumes_per_slot"),
+    (
+        replace(GOOD, volumes_move_after=1.0),
+        "volumes_move_after: applies only to services with volumes_per_slot",
+    ),
     (
         replace(STATEFUL, mode=ServiceMode(kind="global")),
         "volumes_per_slot: only replicated services have slots",

@@ -65,7 +65,7 @@ async def test_neither_its_secret_goes_nor_does_it_move_where_its_service_cannot
                 await client.restore(data, "", "n2")
             with pytest.raises(Conflict, match="another change interrupted it"):
                 await arrived(client, replace(data, move=VolumeMove(to="n2", group="v", snapshot="latest")))
-            with pytest.raises(Conflict, match="db could not follow"):
+            with pytest.raises(Conflict, match="db could not run there"):
                 await client.move(await client.get(Volume, "data"), "n2")
 
 

@@ -196,7 +196,7 @@ async def test_a_container_whose_client_does_not_come_fails(bench: Bench) -> Non
     async with bench.agent() as worker:
         await worker.apply(full(task(attach_first=True)))
         status = await bench.reaches("t1", S.FAILED)
-        assert "nobody attached to the container" in status.err
+        assert "no client attached to the container" in status.err
         assert not bench.happened("start t1")
 
 
@@ -259,7 +259,7 @@ async def test_an_oom_kill_is_told_apart(bench: Bench) -> None:
     [
         ({"image": "missing"}, S.REJECTED, "manifest unknown"),
         ({"image": "nocommand"}, S.FAILED, "executable file not found"),
-        ({"pids_mode": "service:db"}, S.FAILED, "service:db: no such task runs on this node"),
+        ({"pids_mode": "service:db"}, S.FAILED, "service:db: cannot share that namespace"),
         ({"network_mode": "service:db"}, S.REJECTED, "service:db: no such task"),
         ({"healthcheck": Healthcheck(test=("CMD",))}, S.REJECTED, "healthcheck.test"),
         ({"env": ("A={{.Nope}}",)}, S.REJECTED, "env[0]"),

@@ -100,7 +100,8 @@ class Guard:
         task = query.find(view, "task", first.start.task, access.sees)
         if not isinstance(task, Task) or not command_permissions.may_enter(access, task):
             raise PermissionDenied(
-                f"{access.name} may not enter {query.display_name(task)}: this requires the operator role "
+                f"{access.name} may not exec in or attach to {query.display_name(task)}: this requires the "
+                "operator role "
                 "for its stack, or the admin role if the container has privileges on its node"
             )
         if first.start.privileged:

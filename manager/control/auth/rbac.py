@@ -134,8 +134,7 @@ class Access:
             if not spec.name.startswith(f"{request.stack}_") or spec.labels.get(STACK_LABEL) != request.stack:
                 raise PermissionDenied(
                     f"{self.name} may not deploy {spec.name}: names in stack {request.stack} must begin "
-                    f"with {request.stack}_ (declare an existing object that is lent to the stack as "
-                    "`external`)"
+                    f"with {request.stack}_ (to use an object that is shared with the stack, declare it `external`)"
                 )
         for found in filter(None, (view.by_name(Secret, spec.name) for spec in request.secrets)):
             self.judge_owner(found)
@@ -250,7 +249,7 @@ def _judge_owners(spec: ServiceSpec, used: Iterable[Object], stack: str) -> None
         if stack_of(obj) != stack and not _lent(obj, stack):
             raise PermissionDenied(
                 f"service {spec.name} may not use {kind_of(obj)} {_name(obj)}, which is not in stack {stack}: "
-                f"an administrator can lend it with the label {LENT_TO}={stack}"
+                f"an administrator can share it with the label {LENT_TO}={stack}"
             )
 
 

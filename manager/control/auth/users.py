@@ -237,7 +237,7 @@ def shown(user: User) -> User:
 def _write(tx: Transaction, users: Sequence[User]) -> None:
     cluster: Cluster | None = tx.view.cluster
     if cluster is None:
-        raise NotFound("the cluster record has not been created yet")
+        raise NotFound("the cluster is still initializing: try again in a moment")
     tx.put(replace(cluster, users=tuple(sorted(users, key=lambda user: user.name))))
 
 

@@ -64,7 +64,7 @@ def plan_task(
     for attachment in task.networks:
         if attachment.network_id not in tables:
             raise Unavailable(
-                f"task {task.id}: the table of network {attachment.network_id} has not arrived on this node yet"
+                f"task {task.id}: the configuration of network {attachment.network_id} has not arrived on this node yet"
             )
     ways_out = {v4: default_route(task, tables, v4=v4) for v4 in (True, False)}
     way_in = default_route(task, tables, published=True)
