@@ -110,7 +110,7 @@ class Controller:
         self._left_out = 0.0
         """Seconds by which the clock has jumped forward since the last committed round."""
         self._written: dict[tuple[Kind, str], Object] = {}
-        """What the current round has committed so far."""
+        """The changes that the current round (iteration of the control loop) has committed so far."""
         self._asked_by: dict[tuple[Kind, str], str] = {}
         """The user who requested each change of the current round."""
         self.loaded = asyncio.Event()
@@ -149,9 +149,9 @@ class Controller:
         self._observers.remove(observer)
 
     async def submit(self, mutation: Mutation[T]) -> T:
-        """Run `mutation` in the next round, and return its result once the round is committed. Raises the error of the
-        mutation or the commit, or Deposed once this manager is no longer the leader. A mutation may be run again if its
-        round fails."""
+        """Run `mutation` in the control loop's next round, and return its result once it is committed. Raises the error
+        of the mutation or the commit, or Deposed once this manager is no longer the leader. A mutation may be run again
+        if its round fails."""
         if self._closed:
             raise Deposed(NOT_LEADING)
         request: _Request[T] = _Request(mutation, asyncio.get_running_loop().create_future())

@@ -1,4 +1,5 @@
-"""Plans one round: the changes that requests stage, and the changes and timers that reconcilers add. Pure."""
+"""Plans one round of the control loop: the changes that requests stage, and the changes and timers that reconcilers
+add. Pure."""
 
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from pyswarm.objects import Meta, Object, kind_of
 log = logging.getLogger(__name__)
 
 MAX_SWEEPS = 20
-"""The most passes over the reconcilers in one round. Remaining work waits for the next round."""
+"""How often the reconcilers may run in one round of the control loop. Remaining work waits for the next."""
 
 
 UNCOMMITTED = -1

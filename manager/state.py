@@ -148,7 +148,7 @@ class Tables:
 
 
 class View:
-    """Read access to the state as this round has planned it so far. Valid only during the round."""
+    """Read access to the state with the changes staged so far. Valid only during one round of the control loop."""
 
     def __init__(self, tables: Tables, ids: IdSource) -> None:
         self._tables = tables

@@ -85,7 +85,7 @@ class Worker:
         self._going_down = False
         self._unsaved = asyncio.Event()
         self._assignments_changed = asyncio.Event()
-        """Set, and then replaced, after each pass that updates the containers' networks."""
+        """Set, and then replaced, each time the containers' networks have been updated."""
         self._left = asyncio.Event()
         """Set, and then replaced, whenever a task has been removed completely."""
         self._group = asyncio.TaskGroup()

@@ -1,1 +1,1 @@
-"""What the command line does to this machine: making it a node, joining, leaving, and labs of many."""
+"""Commands that change this machine: creating, joining and leaving a cluster, and running a multi-node lab."""

@@ -1,6 +1,6 @@
-"""Waiting for services to converge, in sight: bars that are redrawn on a terminal, lines elsewhere.
+"""Shows progress while services converge: bars that are redrawn on a terminal, plain lines elsewhere.
 
-Everything goes to standard error, so that what a command answers (an id, JSON) stays alone on its output.
+Everything goes to standard error, so that standard output holds only the command's result (an id, JSON).
 """
 
 from __future__ import annotations

@@ -249,7 +249,7 @@ class Allocator:
 
     def _release(self, work: _Round, service: Service) -> None:
         """Release the ports and virtual IPs that the spec no longer requests. This runs before any allocation, so that
-        a port can move between services in one round."""
+        a port can move between services in one transaction."""
         endpoint = service.endpoint
         if endpoint is None:
             self._blocked.pop(service.id, None)

@@ -1,8 +1,8 @@
 """Connection draining: determines when a stopping task can expect no more requests.
 
-The commit that stops a task also removes it from all tables, but each node applies its tables with some delay, and a
-request sent in that time would fail. Nodes whose tables lose such a task are therefore asked to acknowledge the change.
-After the last acknowledgement, the task's node is told to stop waiting.
+The commit that stops a task also removes it from all network tables (DNS and load balancing), but each node applies its
+tables with some delay, and a request sent in that time would fail. Nodes whose tables lose such a task are therefore
+asked to acknowledge the change. After the last acknowledgement, the task's node is told to stop waiting.
 
 Pure. A new leader loses this state, which is harmless, because the agent waits only for a limited time."""
 

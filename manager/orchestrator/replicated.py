@@ -13,7 +13,7 @@ MOST_NEW = 1_000
 
 
 def reconcile(context: ServiceContext) -> None:
-    """Add or remove slots to match the replica count, settle each slot, and advance any update."""
+    """Add or remove slots to match the replica count, reconcile each slot's tasks, and advance any update."""
     every = group(context.view.tasks_of_service(context.service.id))
     slots = {key: slot for key, slot in every.items() if slot.tasks}
     excess = len(slots) - context.service.replicas

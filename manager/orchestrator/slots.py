@@ -1,7 +1,7 @@
 """Keeps one task alive in each slot of a service: handles exits, successors, handovers and starts.
 
-A slot is a replica number of a replicated service or job, or a node of a global one. A slot is settled from its tasks
-only. No other state is kept, so a change of leader makes no difference."""
+A slot is a replica number of a replicated service or job, or a node of a global one. `settle` reconciles a slot from
+its tasks only. No other state is kept, so a change of leader makes no difference."""
 
 from __future__ import annotations
 

@@ -67,7 +67,7 @@ PAUSED_LOOK = 60.0
 
 
 def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Slot] = ()) -> None:
-    """Start, continue, pause or complete the service's update. The slots have already been settled. `resting` slots,
+    """Start, continue, pause or complete the service's update. Call it after `slots.settle`. `resting` slots,
     which are on paused nodes, get no new tasks, but their tasks in flight still count."""
     status = context.service.update_status
     if status is not None and status.state in PAUSED_UPDATE:

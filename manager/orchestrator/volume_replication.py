@@ -49,7 +49,7 @@ class Due:
 
 @dataclass(slots=True)
 class Agenda:
-    """The result of one pass over the volumes."""
+    """The result of checking all volumes once."""
 
     copies: list[Due] = field(default_factory=list[Due])
     misreported: list[Volume] = field(default_factory=list[Volume])

@@ -87,7 +87,7 @@ class RoleManager:
         self._learners: dict[str, float] = {}
         """When each learner was first seen (monotonic)."""
         self._why = ""
-        """What the group's next change is waiting for."""
+        """Why the next change of Raft membership has to wait."""
         self._wakeup = asyncio.Event()
         self._looked = asyncio.Event()
         """Set, and then replaced, after each check of the group."""

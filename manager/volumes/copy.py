@@ -129,7 +129,8 @@ class Copy:
         self._target = target
 
     async def bring(self, number: str, since: str = "") -> str:
-        """Send the pass `number` with the changes since the pass `since`, and return the number used.
+        """Run one incremental transfer (a pass) with the id `number`, which sends the changes since the pass `since`.
+        Return the id used.
 
         Falls back to a full pass if either end does not know `since`. Raises Unavailable if an end is lost, and
         otherwise the error that the end reported."""
@@ -149,7 +150,7 @@ class Copy:
         return await self._checked(number)
 
     async def send_staged(self, number: str, since: str) -> str:
-        """Transfer the pass that the source has staged; see `GroupCopy`."""
+        """Transfer the snapshot that the source node has staged; see `GroupCopy`."""
         await self._bring(number, since, staged=True)
         return await self._checked(number)
 

@@ -29,7 +29,7 @@ from pyswarm.status.backups import LATEST, choose_group
 log = logging.getLogger(__name__)
 
 SHORT = 1.0
-"""A pass that takes fewer seconds than this leaves so few changes that the services may be stopped for the rest."""
+"""Seconds. After a transfer this short, few changes remain, so the services are stopped for the final one."""
 MOST_PASSES = 5
 REPOSITORY_WAIT = 30.0
 """Seconds that a restore waits for a backup to the same repository."""
@@ -129,7 +129,7 @@ class VolumeMover(VolumeWork):
                 lock.release()
 
     async def _ahead(self, copy: Copy, volume: Volume, move: VolumeMove) -> VolumeMove:
-        """Copy the volume while it is in use, until a pass is short or no longer much shorter than the previous one."""
+        """Send the volume's changes repeatedly while it is in use, until a transfer is short or stops shrinking."""
         for task in await self._controller.read(lambda view: users(view, copy.name, copy.source)):
             with contextlib.suppress(PyswarmError):  # the new task will report the pull error
                 await copy.prepare(task)

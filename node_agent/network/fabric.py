@@ -77,7 +77,7 @@ _NO_IPV6 = {"net/ipv6/conf/default/disable_ipv6": "1"}
 
 
 class _Inside:
-    """The sockets and descriptors that stay open in the fabric's namespace. Must be created by a thread in it."""
+    """The sockets and descriptors that stay open in the overlay namespace. Must be created by a thread in it."""
 
     def __init__(self) -> None:
         self.route = netlink.Socket()
@@ -124,7 +124,7 @@ class Fabric:
     # ------------------------------------------------------------------------------------ opening, closing
 
     def open(self) -> None:
-        """Take over a previous agent's fabric, or create it. Raises Fatal if the kernel lacks a feature."""
+        """Reopen a previous agent's overlay namespace, or create it. Raises Fatal if the kernel lacks a feature."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self._out = HostSide(self._directory, self._prefix)
         self.node = self._out.look(self.node)
@@ -339,7 +339,8 @@ class Fabric:
         self._inside.route.run(messages)
 
     def _write_tables(self, state: Known) -> None:
-        """Rewrite the fabric's and the host's tables, each in one transaction so that connections are not affected."""
+        """Rewrite the nftables tables of the overlay namespace and the host, each in one transaction so that
+        connections are not affected."""
         base = nft.fabric_base(self.node.fabric_address, self.node.host_address)
         rules = whole_ruleset(state) if state.networks else merge([self._local.rules])
         rules6 = merge([*(plan.rules6 for plan in state.networks.values()), state.ports.fabric6])
@@ -493,7 +494,7 @@ class Fabric:
         return dns.open_sockets()
 
     def _plug(self, task_id: str, plan: TaskPlan) -> None:
-        """Create one veth per interface, from the fabric into the calling thread's namespace."""
+        """Create one veth per interface, from the overlay namespace into the calling thread's namespace."""
         if not plan.interfaces:
             return
         with namespaces.opened(namespaces.CURRENT) as descriptor:

@@ -1,4 +1,5 @@
-"""Computes the netlink messages and nftables changes that turn one state of the fabric into another."""
+"""Computes the netlink messages and nftables changes that turn one state of the fabric (the namespace that holds the
+overlay networks) into another."""
 
 from __future__ import annotations
 

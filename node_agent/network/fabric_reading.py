@@ -1,4 +1,4 @@
-"""Reads the fabric's current state from the kernel."""
+"""Reads the current state of the fabric (the namespace that holds the overlay networks) from the kernel."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from node_agent.network.plan.overlay import NetworkPlan
 
 @dataclass(frozen=True, slots=True)
 class Actual:
-    """The fabric's state, as dumped by the kernel."""
+    """The state of the overlay namespace, as dumped by the kernel."""
 
     addresses: Sequence[tuple[int, str]]
     neighbours: Sequence[tuple[int, str, str]]

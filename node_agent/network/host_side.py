@@ -1,5 +1,5 @@
-"""The host's side of the fabric: the transit link between them, and the nftables rules and forwarding for published
-ports and outbound connections."""
+"""Connects the host to the fabric (the namespace that holds the overlay networks): the veth pair between them, called
+the transit, and the nftables rules and forwarding for published ports and outbound connections."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from pyswarm.errors import Unavailable
 from pyswarm.validation.lan_networks import MODES
 
 TRANSIT_INDEX = 2
-"""The interface index of the transit's end in the fabric."""
+"""The interface index of the transit veth's end in the overlay namespace."""
 RULE_PRIORITY = 100
 DEFAULT_MTU = 1500
 _LINK_LOCAL = ("fe80:", "169.254.")
@@ -134,7 +134,7 @@ class HostSide:
             self._join6(index, fabric, inner)
 
     def _join6(self, index: int, fabric: Path, inner: netlink.Socket) -> None:
-        """Configure the transit for IPv6. `index` is that of the host's end."""
+        """Configure IPv6 on the link between the host and the overlay namespace. `index` is that of the host's end."""
         key = "net/ipv6/conf/{}/disable_ipv6"
         namespaces.write_sysctls({key.format(self._link): "0"})
         namespaces.inside(fabric, lambda: namespaces.write_sysctls({key.format(TRANSIT): "0"}))

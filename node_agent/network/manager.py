@@ -1,4 +1,5 @@
-"""Implements `NetworkPort`, the node's side of overlay networking, with the fabric, nftables rules and DNS resolvers.
+"""Implements `NetworkPort`, the node's side of overlay networking, with a namespace for all overlay networks (the
+fabric), nftables rules and DNS resolvers.
 
 State that must survive an agent restart is kept in the kernel (namespaces, links, rules). The rest, a task's node-local
 address and host-mode ports, is in one small file per task (`records/`)."""
@@ -105,8 +106,8 @@ class NetworkManager:
     # --------------------------------------------------------------------------------------- life cycle
 
     async def start(self) -> None:
-        """Take over a previous agent's fabric, or create it. Running tasks are unaffected until the first `apply`,
-        which updates everything and removes what belongs to no task."""
+        """Reopen a previous agent's overlay namespace, or create it. Running tasks are unaffected until the first
+        `apply`, which updates everything and removes what belongs to no task."""
         await asyncio.to_thread(self._open)
         self._plans[""] = overlay.local_plan(self._fabric.node)
         if self._repair_interval and self._repairing is None:
@@ -310,7 +311,7 @@ class NetworkManager:
         self._broken.set()
 
     def _plugs(self) -> Mapping[str, int]:
-        """Return the tasks' veth ends in the fabric, each with the index of its bridge."""
+        """Return the tasks' veth ends in the overlay namespace, each with the index of its bridge."""
         return {
             addresses.veth_name(client.task_id, position): self._plans[network_id].index
             for client in self._dns.clients()

@@ -1,4 +1,5 @@
-"""The nftables rules of the fabric and the host, and an in-process binding to libnftables that loads them.
+"""The nftables rules of the host and the overlay namespace (the fabric), and an in-process binding to libnftables that
+loads them.
 
 Each transaction is atomic. libnftables is called through ctypes, so a change takes 0.1 to 1 ms instead of 16 ms for
 running `nft`. A context opens its socket in the namespace of the thread that creates it, and is then used by one thread

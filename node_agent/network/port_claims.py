@@ -33,7 +33,7 @@ class PortClaims:
         self._not_held: set[tuple[str, str, int]] = set()
         """The ports that could not be bound, kept so that the warning is logged once."""
         self._taken: frozenset[tuple[str, str, int]] = frozenset()
-        """Those of them that another program listens on."""
+        """The ports that could not be reserved, because another program listens on them."""
 
     @property
     def some_taken(self) -> bool:

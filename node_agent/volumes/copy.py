@@ -36,7 +36,7 @@ from pyswarm.concurrency import run_concurrently
 from pyswarm.errors import Conflict
 
 Piece = tuple[str, bytes]
-"""A chunk of a pass: the part that it belongs to (GONE or TAR), and its bytes."""
+"""A chunk of a transfer: the part that it belongs to (GONE or TAR), and its bytes."""
 GONE = "gone"
 """The part that lists the NUL-terminated names to remove. It is sent first."""
 TAR = "tar"
@@ -146,7 +146,8 @@ class PassRequest:
 
 @asynccontextmanager
 async def snapshot(requests: Sequence[PassRequest], still: Still) -> AsyncGenerator[Sequence[Pass]]:
-    """Stage a pass of each volume during a single freeze. The staged data are removed when the block is left."""
+    """Stage each volume's changes while their containers are paused once. The staged data are removed when the block is
+    left."""
     async with AsyncExitStack() as stack:
         begun = [
             await stack.enter_async_context(each.sender.begin(each.number, each.since)) for each in requests
@@ -201,7 +202,7 @@ class VolumeSender:
 
     @asynccontextmanager
     async def begin(self, number: str, since: str, *, in_use: bool = True) -> AsyncGenerator[Pass]:
-        """Do the part of a pass that needs no freeze, and clean up after it however it ends."""
+        """Do the part of a transfer that needs no paused containers, and always clean up afterwards."""
         if since and not self.knows(since):
             raise Conflict(f"the previous transfer {since!r} is unknown on this node: a full copy is needed")
         self._notes.mkdir(mode=0o700, exist_ok=True)
@@ -224,7 +225,7 @@ class VolumeSender:
             await asyncio.to_thread(self._drop, obsolete, work)
 
     async def scan(self, made: Pass, number: str, since: str) -> None:
-        """List the volume, and write the names that the pass sends."""
+        """List the volume, and write the names of the files to send."""
         old, start = self.list_of(since) if since else "", self._notes / f"{since}.start"
         await shell(
             _SCAN, self._data, made.work, self.list_of(number), old, start, "1" if self._blocks else ""
@@ -260,7 +261,7 @@ class VolumeSender:
                 yield data
 
     async def write(self, made: Pass, to: Stream) -> None:
-        """Write the pass's stream to a pipe or a file."""
+        """Write the transfer's stream to a pipe or a file."""
         async with self._packing(made, to):
             pass
 
@@ -312,7 +313,7 @@ class VolumeSender:
 
 
 async def clone_large_files(made: Pass, target: Path) -> None:
-    """Reflink the pass's large files into another tree on the same file system."""
+    """Reflink the large files that are to be sent into another tree on the same file system."""
     target.mkdir(mode=0o700, exist_ok=True)
     if (made.work / "large").stat().st_size:
         await output(*block_program("clone", made.source, made.work / "large", target))
@@ -386,7 +387,7 @@ class VolumeReceiver:
             await asyncio.to_thread(empty_directory, self._data)
 
     async def extract(self, archive: Stream) -> None:
-        """Extract a pass's archive from a pipe. Raises Invalid with tar's error."""
+        """Extract a transfer's tar archive from a pipe. Raises Invalid with tar's error."""
         async with self._extracting(archive) as tar:
             await ended(tar, conflict=DIVERGED)
         await flush(self._data)
@@ -429,7 +430,7 @@ async def mirror(volumes: Sequence[tuple[Path, Path]], still: Still) -> None:
 
 
 async def _receive_locally(sender: VolumeSender, made: Pass, directory: Path) -> None:
-    """Apply a pass to `<directory>/volume`. With reflinks, large files are cloned and never read."""
+    """Apply a received transfer to `<directory>/volume`. With reflinks, large files are cloned and never read."""
     receiver = VolumeReceiver(directory / MIRROR, directory / "receiving", blocks=True)
     await receiver.prepare(whole=made.whole)
     if made.manifests is not None and await asyncio.to_thread(disk.has_reflinks, directory):
@@ -455,5 +456,5 @@ async def digest(data: Path, *, links: bool = True) -> str:
 
 
 async def digest_of_list(entries: Path) -> str:
-    """Return the digest of the files as listed at the start of a pass."""
+    """Return the digest of the files as listed at the start of a transfer."""
     return (await shell(_DIGEST_OF_LIST, entries)).split()[0].decode()

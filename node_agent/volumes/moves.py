@@ -105,8 +105,8 @@ class VolumeMoves:
     async def snapshot(
         self, number: str, since: Mapping[str, str], hooks: Mapping[str, FreezeHooks], *, blocks: bool
     ) -> AsyncGenerator[float]:
-        """Stage the pass `number` of several volumes in one freeze, and yield its duration. `since` has each volume's
-        previous pass. Inside the block, `send` sends the staged passes."""
+        """Pause the volumes' containers once, stage the transfer pass `number` of each volume, and yield the length of
+        the pause. `since` has each volume's previous pass. Inside the block, `send` sends the staged passes."""
         requests = [
             PassRequest(sender=self._sender(name, blocks=blocks), number=number, since=known)
             for name, known in since.items()
@@ -185,7 +185,7 @@ class VolumeMoves:
     async def receive(
         self, name: str, number: str, since: str, pieces: AsyncIterator[Piece], *, blocks: bool = False
     ) -> None:
-        """Receive a pass. Raises Conflict if the previous pass did not arrive completely."""
+        """Receive a full or incremental transfer. Raises Conflict if the previous one did not arrive completely."""
         async with self._receiving(name, number, since, blocks) as receiver:
             await receiver.receive(pieces, whole=not since)
 

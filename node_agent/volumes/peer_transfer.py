@@ -1,4 +1,5 @@
-"""Transfers volumes directly between nodes, over one mutual TLS connection per pass.
+"""Transfers volumes directly between nodes, over one mutual TLS connection per pass (one full or incremental transfer;
+see `copy`).
 
 A node listens only while it expects a pass. The connection carries a header line, the deleted names, and the tar
 archive, which ends with the TLS session. Threads copy the bytes between pipes and sockets. If the nodes cannot reach
@@ -44,7 +45,7 @@ _MOST_LINE = 4096
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExpectedTransfer:
-    """A pass that another node is expected to send."""
+    """A transfer that another node is expected to send."""
 
     node: str
     name: str
@@ -53,7 +54,7 @@ class ExpectedTransfer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """A node that expects a pass."""
+    """A node that expects a transfer."""
 
     node: str
     at: str
@@ -80,7 +81,7 @@ class Direct:
 
     @asynccontextmanager
     async def expect(self, coming: ExpectedTransfer) -> AsyncGenerator[asyncio.Future[ssl.SSLSocket]]:
-        """Listen for a pass, and provide a future that resolves to its connection if one arrives."""
+        """Listen for a transfer, and provide a future that resolves to its connection if one arrives."""
         if not self._expected:
             self._listening.start(self._listen(), "listen for volumes")
         arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
@@ -147,7 +148,7 @@ class Direct:
             raise
 
     async def take(self, connection: ssl.SSLSocket, receiver: VolumeReceiver) -> None:
-        """Receive a pass. Raises Unavailable if the connection breaks, and Invalid with tar's error."""
+        """Receive a transfer. Raises Unavailable if the connection breaks, and Invalid with tar's error."""
         out, into = os.pipe()
         named = asyncio.Event()
         loop = asyncio.get_running_loop()
@@ -168,7 +169,7 @@ class Direct:
     # ------------------------------------------------------------------------------ sending
 
     async def reach(self, to: Target, name: str, number: str) -> ssl.SSLSocket | None:
-        """Connect to a node that expects a pass. Returns None if it is unreachable."""
+        """Connect to a node that expects a transfer. Returns None if it is unreachable."""
         if self._clock.monotonic() - self._unreached.get(to.at, -AGAIN) < AGAIN:
             return None
         try:
@@ -193,7 +194,7 @@ class Direct:
         return connection
 
     async def send(self, connection: ssl.SSLSocket, sender: VolumeSender, made: Pass) -> None:
-        """Send a pass. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
+        """Send a transfer. Raises Unavailable if the receiver does not accept it; the receiver reports the cause."""
         out, into = os.pipe()
         whole = threading.Event()
 

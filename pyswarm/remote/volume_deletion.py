@@ -74,7 +74,7 @@ async def mounted(client: Client) -> set[str]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodePrune:
-    """What a prune does on one node."""
+    """The part of a volume prune that concerns one node."""
 
     node: Node
     delete: frozenset[str]
@@ -159,5 +159,5 @@ async def prune(
     trying: Callable[[], AbstractContextManager[object]],
     on: str = "",
 ) -> Pruned:
-    """Plan a prune and carry it out, for callers that have nobody to ask."""
+    """Plan a prune and carry it out, for callers that do not ask for confirmation."""
     return await carry_out(client, await plan_prune(client, chosen, named=named, on=on), trying)

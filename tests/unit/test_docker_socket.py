@@ -52,7 +52,7 @@ def test_tasks_with_the_socket_go_where_somebody_answers() -> None:
     )
     state.load([*NODES.values(), service], 1)
     (note,) = notes_on_sockets(state.view, [service])
-    assert "leaves out w." in note and f"{NODE_LABEL}=true" in note
+    assert "does not run on w." in note and f"{NODE_LABEL}=true" in note
 
 
 @pytest.fixture

@@ -25,7 +25,7 @@ class Node:
     """Its VXLAN endpoint."""
     underlay_mtu: int
     host_address: str
-    """The address of the host's end of the transit, in a /24."""
+    """The host's address on the transit (its link to the overlay namespace), in a /24."""
     fabric_address: str
 
     @property
@@ -100,7 +100,7 @@ def short_hash(text: str) -> str:
 
 @lru_cache(maxsize=16384)
 def veth_name(task_id: str, position: int) -> str:
-    """Return the name of the fabric's end of a task's veth."""
+    """Return the name of a task's veth end in the overlay namespace."""
     return f"t{hashlib.sha256(task_id.encode()).hexdigest()[:10]}.{position}"
 
 

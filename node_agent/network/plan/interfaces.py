@@ -37,7 +37,7 @@ class Interface:
     """(own address, gateway) pairs: packets from that address leave through this interface, so that replies reach
     external clients."""
     lan: Lan | None = None
-    """Set for a macvlan or ipvlan interface, which has no bridge in the fabric."""
+    """Set for a macvlan or ipvlan interface, which has no bridge in the overlay namespace."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""Plans the host's and the fabric's rules for published ports."""
+"""Plans the nftables rules for published ports, on the host and in the overlay namespace (the fabric)."""
 
 from __future__ import annotations
 

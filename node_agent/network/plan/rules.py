@@ -6,11 +6,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 TRANSIT = "up"
-"""The name of the transit's end in the fabric."""
+"""The name, in the overlay namespace, of the veth that leads to the host (the transit)."""
 TO_HOST = "to_host"
 """The chain that forwards a connection to the host."""
 TRANSIT_MARK = 1
-"""The connection mark and routing table for connections that came in through the transit."""
+"""The connection mark and routing table for connections that came in from the host."""
 _MAX_MAP = 0xFFFF
 
 
