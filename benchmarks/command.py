@@ -1,5 +1,5 @@
-"""What a command costs from its start to its end, beside the interpreter's own start: `pyswarm service ls` of a manager
-with a hundred services, and `compose config` of a small file.
+"""Time whole commands, compared with the interpreter's own startup: `pyswarm service ls` with a hundred services, and
+`compose config` of a small file.
 
     python benchmarks/command.py [--runs 15]
 """

@@ -1,4 +1,4 @@
-"""How long Compose files take to load, beside docker compose and docker stack config on the same files.
+"""Time the loading of Compose files, compared with `docker compose` and `docker stack config`.
 
     python benchmarks/compose.py
 

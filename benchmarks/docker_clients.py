@@ -1,4 +1,4 @@
-"""What docker's command line takes here, beside a real dockerd on the same machine: `make bench-docker`.
+"""Time Docker's CLI against pyswarm and against a real dockerd on the same machine: `make bench-docker`.
 
 `python benchmarks/docker_clients.py [--rounds N] [NAME...]`, as root. Both engines are up at the same time, with the
 same image and as many containers and services. Each command is given to both, `--rounds` times, each in turn first;

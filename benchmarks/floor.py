@@ -1,5 +1,4 @@
-"""What a container costs here, beside the bare OCI runtime: one run, the same root file system, the same
-parallelism.
+"""Compare the cost of a container with the bare OCI runtime's, with the same root file system and parallelism.
 
 `measure` is for other benchmarks; `python benchmarks/floor.py [N] [PARALLEL]` prints a table. Needs root, runc,
 conmon and busybox-static.

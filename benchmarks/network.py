@@ -1,4 +1,4 @@
-"""What the network costs: attach and detach of tasks, one changed member among many, a name looked up.
+"""Time attaching and detaching tasks, changing one member of a large network, and a DNS lookup.
 
     python benchmarks/network.py [--tasks 40] [--parallel 4] [--services 200]
 

@@ -1,4 +1,4 @@
-"""How fast containers on different machines talk: pyswarm's overlay networks, beside Docker Swarm's.
+"""Measure network speed between containers on different machines, compared with Docker Swarm's overlay.
 
 `python benchmarks/network_speed.py [--peer] [--rounds N] [--seconds S]`, as root. `--peer` needs docker.io. Both
 clusters are labs on this machine at the same time, with the same programs at both ends, and take turns: whatever else

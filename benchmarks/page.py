@@ -1,4 +1,4 @@
-"""The page's server before a large cluster: what the first view costs, and how late a change is told.
+"""Measure the web UI's server on a large cluster: the cost of the first view, and the delay of updates.
 
     python benchmarks/page.py [--nodes 100] [--tasks 5000] [--changes 3600] [--minutes 60]
 

@@ -1,4 +1,4 @@
-"""How fast a cluster does what it is asked, and recovers: pyswarm's own, beside Docker Swarm's.
+"""Time deploys, scaling and recovery from failures, compared with Docker Swarm.
 
 `python benchmarks/recovery.py [--peer] [--only-peer] [--runs N]`, as root. Both run on the same machine, one after
 the other, in labs of the same make (`pyswarm lab`), with the same root file system already there, the same services

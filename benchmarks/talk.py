@@ -1,4 +1,4 @@
-"""Both ends of what `network_speed` measures: run inside the containers' networks, whoever made those.
+"""The client and server for `network_speed`. They run inside the containers' networks, of either orchestrator.
 
 `talk.py serve` until its input ends; `talk.py call ADDRESS SECONDS NAME` prints figures as JSON.
 """

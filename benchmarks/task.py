@@ -1,4 +1,4 @@
-"""What a task costs from `service scale` to RUNNING, beside the bare OCI runtime, and what an idle node uses.
+"""Time a task from `service scale` to RUNNING, compared with the bare OCI runtime, and measure an idle node.
 
 `python benchmarks/task.py [ROUNDS]`, as root. Each round measures, one right after the other on the same
 machine: the floor (`runc create` + `runc start` of the same root file system, 4 at a time) and a wave of a real

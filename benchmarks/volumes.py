@@ -1,4 +1,4 @@
-"""How long a volume takes to another node, beside the bare tool, and how long its service stands still.
+"""Time a volume move compared with the bare copy tool, and measure the service's downtime.
 
 `python benchmarks/volumes.py [--files N] [--gib N] [--rounds N]`, as root. The nodes are a lab on this machine; the
 bare tool is tar to tar, through a pipe, from one node's disk to the other's. Both take turns.

@@ -1,4 +1,4 @@
-"""A fake set of the worker's ports: containers, images, storage and network that only exist in memory.
+"""In-memory fakes of the worker's dependencies: containers, images, storage and network.
 
 `Machine` is what outlives an agent; several agents in a row may be put over the same one. What a container
 does is told by the test (`machine.exit(task_id, code)`), or by its image's name: `job` exits with 0 at once,

@@ -1,4 +1,4 @@
-"""A real dockerd beside us, in directories of its own: what pyswarm's Engine API is compared with."""
+"""Runs a real dockerd in its own directories, as the reference for pyswarm's Engine API."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where the real clusters of a test process live on this machine, so that several can go on side by side.
+"""Assigns each test process its own place for real clusters (a lane), so that several can run in parallel.
 
 The processes of one run (pytest-xdist's workers) take a lane each, from `PYSWARM_LANE` on (0 if that is not set):
 ports, subnets and names of their own. So a second run beside it wants a number a few lanes further.

@@ -1,1 +1,1 @@
-"""Faults of every kind, by seed, on a real cluster, and a proof afterwards that nothing was lost or left."""
+"""Injects seeded faults into a real cluster, then checks that nothing was lost or left behind."""

@@ -1,4 +1,4 @@
-"""`python -m tests.chaos --seed N --duration SECONDS`: faults on a real cluster, then the judgement; as root.
+"""`python -m tests.chaos --seed N --duration SECONDS`: inject faults into a real cluster and check it; as root.
 
 CHAOS=1h in the environment (or --for 1h) plays one seed after the other, two minutes each, until the time is up.
 """

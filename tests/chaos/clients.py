@@ -1,4 +1,4 @@
-"""Clients that change and read the cluster all the time, and remember what they were told when.
+"""Clients that continuously write to and read from the cluster, and record each response with its time.
 
 What they write are services and configs. The value that the history knows is a label, which no other write has; with
 each write of a service its number of replicas changes, too.

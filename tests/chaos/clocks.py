@@ -1,4 +1,4 @@
-"""A wall clock of its own for a machine of a lab, set while its programs run.
+"""Gives a lab machine its own wall clock, which can be set while its processes run.
 
 There are no namespaces for the wall clock, so this is libfaketime's work, for pyswarm's own processes (and their TLS).
 It does not reach etcd: Go asks the kernel past the C library. The monotonic clock is everybody's and never set, as on

@@ -1,4 +1,4 @@
-"""A small disk of its own for a machine of a lab: an ext4 image, mounted at its state directory."""
+"""Gives a lab machine its own small disk: an ext4 image, mounted at its state directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Does the faults of a plan to the machines of a lab, and undoes each when its time is over.
+"""Applies a plan's faults to the lab's machines, and undoes each one when its time is up.
 
 A fault counts by its effect: a signal that a process got, a packet that was dropped, a change that the managers took.
 """

@@ -1,4 +1,4 @@
-"""Is a history linearizable? The search of Wing and Gong with Lowe's memory, as Porcupine does it. Pure.
+"""Checks whether a history is linearizable: Wing and Gong's search with Lowe's memoization, as in Porcupine. Pure.
 
 A history is what clients saw of one key: operations with the times at which they were called and answered. It is
 linearizable if every operation can be given one instant between the two at which it happened, such that the answers

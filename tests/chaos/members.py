@@ -1,4 +1,4 @@
-"""Changes who belongs to the cluster amid the faults, brings everybody home, and tells whether all agree on it.
+"""Changes the cluster's membership during the faults, restores all nodes, and checks that they agree on it.
 
 Changes are asked of whichever manager answers, again and again until one does: as a person would who means it. A
 machine that dies for good, or leaves, is removed from the records and joins anew later, with another identity. What

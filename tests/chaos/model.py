@@ -1,4 +1,4 @@
-"""One named object as a single copy would be: what its clients may be told. Pure.
+"""The sequential model of one named object: which responses its clients may get. Pure.
 
 The state is the object's value, "" while there is no object. Values are never used twice, so a write that was made
 from a value is a compare-and-set on it.

@@ -1,4 +1,4 @@
-"""Which faults happen when: a seed's plan. Pure.
+"""Derives the schedule of faults from a seed. Pure.
 
 A fault begins at some second of the run, lasts for a while and then ends; the next may begin before it has ended.
 What it hits is named by role (`leader`: the manager that leads then) or by machine, so that the plan does not depend

@@ -1,4 +1,4 @@
-"""`python -m tests.chaos.postgres --seed N --rounds 20`: what befalls the node of a PostgreSQL that is written to.
+"""`python -m tests.chaos.postgres --seed N --rounds 20`: inject faults into the node of a PostgreSQL under load.
 
 In each round it is drained, killed, cut off or filled up, or the node is lost that the data are on their way to.
 What was acknowledged has to be there, but for what is newer than the copy that the database went on from; and nobody

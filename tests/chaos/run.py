@@ -1,4 +1,4 @@
-"""One run: a cluster, clients, a seed's faults, and the judgement when all is calm again."""
+"""Runs one chaos test: starts a cluster and clients, injects a seed's faults, and checks the result afterwards."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""`python -m tests.clients [--record] [DAY...]`: plays days of docker's clients against a real dockerd and a cluster of
-pyswarm's, and prints where the answers differ; exits 1 if they do.
+"""`python -m tests.clients [--record] [DAY...]`: runs sessions of Docker's clients ("days") against a real dockerd and
+a pyswarm cluster. Prints the responses that differ, and exits with 1 if any do.
 
 `--record` keeps what dockerd answered for the tests, which have none.
 """

@@ -1,4 +1,4 @@
-"""Playing a day of real clients against an engine, and making what it printed comparable."""
+"""Runs a session of real clients against an engine, and normalizes its output for comparison."""
 
 from __future__ import annotations
 

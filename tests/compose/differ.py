@@ -1,4 +1,4 @@
-"""Our canonical form beside docker compose's: running both, and the one place that normalises.
+"""Runs our loader and `docker compose config`, and normalizes both outputs for comparison.
 
 What is normalised away, and why:
 - key order: Go sorts, we keep what was written;

@@ -1,4 +1,4 @@
-"""Random Compose files, reproducible by a seed: services made of values that docker compose takes."""
+"""Generates seeded random Compose files from values that Docker Compose accepts."""
 
 from __future__ import annotations
 

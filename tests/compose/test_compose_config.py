@@ -1,4 +1,4 @@
-"""`pyswarm compose config` and its flags beside docker compose's, over the corpus."""
+"""Compares `pyswarm compose config` and its flags with Docker Compose's, over the corpus."""
 
 from __future__ import annotations
 

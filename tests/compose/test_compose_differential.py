@@ -1,4 +1,4 @@
-"""Our reading of Compose files beside docker compose's own, over the corpus."""
+"""Compares how pyswarm and Docker Compose parse each file of the corpus."""
 
 from __future__ import annotations
 

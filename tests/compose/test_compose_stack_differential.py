@@ -1,4 +1,4 @@
-"""Specs from a file beside specs from what `docker stack config` makes of the file.
+"""Compares the specs from a file with the specs from `docker stack config`'s output for it.
 
 docker's client knows Compose files up to version 3.13 only; what it takes must mean the same here.
 """

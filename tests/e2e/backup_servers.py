@@ -1,4 +1,4 @@
-"""Servers that keep backups, for real, on this machine's loopback address."""
+"""Runs real backup servers on the loopback address."""
 
 from __future__ import annotations
 

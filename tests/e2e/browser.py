@@ -1,4 +1,4 @@
-"""Chromium, and the page that `pyswarm ui` serves, on a loopback of their own.
+"""Runs Chromium and the web UI of `pyswarm ui` on a private loopback interface.
 
 A browser breaks off what it loads whenever an interface of its machine changes, and beside other tests they change all
 the time. The page's server needs the manager's local socket alone.

@@ -1,4 +1,4 @@
-"""Clients that call a service at a steady rate, by whatever name people know it, and write down what fails."""
+"""Clients that call a service at a steady rate, by any of its names or addresses, and record failures."""
 
 from __future__ import annotations
 

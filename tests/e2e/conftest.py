@@ -1,4 +1,4 @@
-"""Fixtures of the end-to-end tests: one cluster for those that leave it as it was, one each for the others."""
+"""End-to-end fixtures: a shared cluster for tests that leave it unchanged, and a new one for each other test."""
 
 from __future__ import annotations
 

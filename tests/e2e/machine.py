@@ -1,4 +1,4 @@
-"""What a machine shows of pyswarm: to compare before and after, and to find processes to kill."""
+"""Lists pyswarm's traces on a machine, to compare before and after a test and to find processes to kill."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Attacks on a real manager, none of which may succeed: from strangers, from someone in between, from its own nodes."""
+"""Attacks on a real manager must fail, whether from strangers, a man in the middle or the cluster's own nodes."""
 
 from __future__ import annotations
 

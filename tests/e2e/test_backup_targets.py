@@ -1,4 +1,4 @@
-"""`volume backup` and `restore` with real servers. `make test-s3` plays the one that is in no package of Debian's."""
+"""`volume backup` and `restore` with real servers. The S3 server is not in Debian; `make test-s3` covers it."""
 
 from __future__ import annotations
 

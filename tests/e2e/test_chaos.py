@@ -1,4 +1,4 @@
-"""A short storm of faults on a cluster of five machines; `make chaos` plays longer ones."""
+"""A short fault injection run on five machines; `make chaos` runs longer ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Days of work with Docker's clients, each answered as a real dockerd has answered: see `tests.clients`."""
+"""Sessions of Docker's clients get the responses recorded from a real dockerd; see `tests.clients`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command line in front of a real node: deploy, look, log, exec, scale, update, fail, remove."""
+"""The command line on a real node: deploy, inspect, logs, exec, scale, update, failures and removal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`pyswarm compose` on a real node: a project with a build, up and looked at, run in, watched, down without trace."""
+"""`pyswarm compose` on a real node: build, up, inspection, run, watch, and a down that leaves nothing behind."""
 
 from __future__ import annotations
 

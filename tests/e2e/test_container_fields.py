@@ -1,4 +1,4 @@
-"""What a Compose file says of a container is what its process sees, from the file to the kernel."""
+"""A container's settings in a Compose file reach the kernel and are visible to its process."""
 
 from __future__ import annotations
 

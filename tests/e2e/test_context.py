@@ -1,4 +1,4 @@
-"""A far command line: a context with a certificate of its own, over mutual TLS; nobody else gets in."""
+"""Remote access with a context's client certificate over mutual TLS; other clients are rejected."""
 
 from __future__ import annotations
 

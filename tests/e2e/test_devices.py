@@ -1,4 +1,4 @@
-"""GPUs and their like, from a vendor's description on the node to the containers of a stack."""
+"""GPUs and other CDI devices, from the vendor's spec on the node to the containers of a stack."""
 
 from __future__ import annotations
 

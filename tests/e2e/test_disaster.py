@@ -1,5 +1,5 @@
-"""What machines do to a cluster: full and broken disks, damaged data, wrong clocks. Each says what is the matter and
-what to do, and nothing that was acknowledged is lost."""
+"""Full and broken disks, damaged data and wrong clocks. Each is reported with its cause and fix, and no acknowledged
+write is lost."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Docker's own clients, unchanged, on a cluster of pyswarm's: its command line and its library for Python."""
+"""Docker's unmodified CLI and Python library work against a pyswarm cluster."""
 
 from __future__ import annotations
 

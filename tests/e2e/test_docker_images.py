@@ -1,4 +1,4 @@
-"""Registries and images by docker's own clients: push, pull, log in, build on private images, save, load, figures."""
+"""Images and registries through Docker's clients: push, pull, login, private base images, save, load and stats."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What tools made for Swarm ask when they start, in their order: a reverse proxy, a web interface."""
+"""Replays the startup requests of tools made for Swarm: a reverse proxy and a web interface."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every directory of examples/stacks: deployed by the real command line, asked its question, removed without trace.
+"""Deploys each stack in examples/stacks, runs its check, and removes it without leaving anything behind.
 
 An example is a compose.yml whose published ports are `${NAME_PORT:-default}`, and a check.sh that sends requests to
 them, prints what came and fails when it is not what the example promises. A new directory is covered by being there.

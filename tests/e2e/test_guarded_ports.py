@@ -1,4 +1,4 @@
-"""What a container finds at the node's address: the node's own services, and no manager."""
+"""A container can reach services at its node's address, but not the manager's ports."""
 
 from __future__ import annotations
 

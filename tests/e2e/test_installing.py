@@ -1,5 +1,5 @@
-"""pyswarm for people without a checkout: from a Debian package, and from a wheel that pip builds of a git repository.
-With each the main job: a cluster, a service that runs, and nothing left."""
+"""Installs pyswarm from a Debian package, and from a wheel that pip builds from a git repository. Each installation
+creates a cluster, runs a service and leaves nothing behind."""
 
 from __future__ import annotations
 

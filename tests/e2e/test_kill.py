@@ -1,4 +1,4 @@
-"""kill -9 of any part, at any moment: what should run runs again, nothing runs twice, no record is lost."""
+"""After kill -9 of any process at any moment, all desired tasks run again, none runs twice, and no record is lost."""
 
 from __future__ import annotations
 

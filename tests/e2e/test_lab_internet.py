@@ -1,4 +1,4 @@
-"""Machines of a lab that may reach the world beyond it, which another lab plays here."""
+"""Lab machines can be given internet access; a second lab stands in for the internet."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node that has no more of something: what runs goes on, and everything is as before when the cause is gone."""
+"""When a node runs out of a resource, its containers keep running, and it recovers once the cause is gone."""
 
 from __future__ import annotations
 

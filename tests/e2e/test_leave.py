@@ -1,4 +1,4 @@
-"""Leaving takes everything along: processes, mounts, links, namespaces, cgroups, tables and files."""
+"""`pyswarm leave` removes all processes, mounts, links, namespaces, cgroups, nftables tables and files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Three managers and a worker on machines of their own: joined, lost, held up, demoted, promoted, and left."""
+"""Three managers and a worker on separate machines: joining, failures, stalls, demotion, promotion and leaving."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The alerts and the dashboard of examples/monitoring, on what a real cluster measures, by Prometheus' own promtool."""
+"""Checks the alerts and dashboard in examples/monitoring with promtool, against a real cluster's metrics."""
 
 from __future__ import annotations
 

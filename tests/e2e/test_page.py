@@ -1,4 +1,4 @@
-"""The page in a browser, on a real cluster: a stack from its file to its logs, a shell in it, and what has happened."""
+"""The web UI in a browser, on a real cluster: deploying a stack, its logs, a shell, and events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A container finds the same here as under a real dockerd, as recorded by `make compare-docker ARGS=--record`."""
+"""A container's environment matches the one recorded under dockerd by `make compare-docker ARGS=--record`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A secret lies in clear in the container's tmpfs and nowhere else: no disk, no process list, no answer."""
+"""A secret's plain text is only in the container's tmpfs: not on disk, in the process list or in API responses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Trust in a working cluster of three managers: a new root CA, keys that are locked, and what lies on the disks."""
+"""Root CA rotation, autolock and encryption at rest, in a running cluster of three managers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page, in a browser, on a cluster of three machines: what people see, and what comes of what they do."""
+"""The web UI in a browser, on a cluster of three machines: its views, and the effects of its actions."""
 
 from __future__ import annotations
 

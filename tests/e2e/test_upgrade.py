@@ -1,5 +1,5 @@
-"""Today's code on state that an earlier version has stored, on state of a version that it does not know, and in one
-cluster with an earlier version."""
+"""Runs the current code on state from an earlier version, on state from an unknown version, and in one cluster with an
+earlier version."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real PostgreSQL that is written to while its node is drained, and then cut off. `make chaos-postgres` goes on."""
+"""Drains and then partitions the node of a real PostgreSQL under write load. `make chaos-postgres` does more."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The first week with a cluster, from the package to the upgrade, on machines that have a pyswarm of their own."""
+"""A typical first week with a cluster, from installation to upgrade, on machines with their own installations."""
 
 from __future__ import annotations
 

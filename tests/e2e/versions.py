@@ -1,4 +1,4 @@
-"""Machines of a lab with a pyswarm of their own, installed by pip from wheels of any version."""
+"""Gives each lab machine its own pyswarm installation, from wheels of any version."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`pytest tests/golden --rewrite` writes what happens as what is expected; review the difference."""
+"""`pytest tests/golden --rewrite` stores the actual output as the expected output; review the diff."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cluster for scenarios: the real reconcilers, obedient nodes, and time that passes when the text says so.
+"""The cluster for golden scenarios: real reconcilers, fake nodes that always succeed, and a scripted clock.
 
 What a container does is told by its image: `hang` stays STARTING, `missing` cannot be pulled, `crash` fails as
 soon as it runs, `once` completes as soon as it runs; every other runs until the text says otherwise.

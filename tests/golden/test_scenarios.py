@@ -1,5 +1,5 @@
-"""Scenarios as text: commands, `----`, and what is to be seen then; blocks are separated by empty lines. In the end
-there is a line for each service: what a command that waits for it says.
+"""Runs text scenarios. Each block has commands, `----` and the expected output; blocks are separated by empty lines. A
+final line for each service shows what a command that waits for it would report.
 
 Rewrite the expected parts with `pytest tests/golden --rewrite`, and review the difference.
 """

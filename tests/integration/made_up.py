@@ -1,4 +1,4 @@
-"""A cluster as people have it, made up: three machines, three stacks, and something wrong here and there."""
+"""A realistic sample cluster: three machines, three stacks, and a few problems."""
 
 from __future__ import annotations
 

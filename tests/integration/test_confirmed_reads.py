@@ -1,4 +1,4 @@
-"""A leader in doubt, over a real etcd: it answers nothing from memory, and who waits for its lead waits not long."""
+"""A leader that cannot confirm its leadership with etcd serves no reads from memory, and callers do not wait long."""
 
 from __future__ import annotations
 

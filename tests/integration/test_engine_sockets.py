@@ -1,4 +1,4 @@
-"""Where Docker's clients connect: who is let in, by address and certificate, and who only keeps a connection busy."""
+"""The Engine API's listeners: admission by address and certificate, and clients that only hold a connection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Images from store to store, with their digest: built ones, those of a registry, forged ones, in parallel."""
+"""Image transfers between stores keep the digest: built, pulled and forged images, and parallel transfers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The local socket with real users: root and the group pass, others do not even find it."""
+"""The local socket with real users: root and the group can connect, and others cannot even see it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""IPv6 to and from the outside: ways out, published ports, and what a machine that begins to forward keeps."""
+"""IPv6 to and from the outside: outbound access, published ports, and host settings that survive forwarding."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Containers on the machines' own network (macvlan), beside an overlay network and published ports."""
+"""Containers on the LAN (macvlan), combined with an overlay network and published ports."""
 
 from __future__ import annotations
 

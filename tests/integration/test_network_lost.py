@@ -1,4 +1,4 @@
-"""A node dies: who talked to its tasks hears of it, and who asks anew is led to those that are left."""
+"""When a node dies, clients of its tasks are notified, and new connections go to the remaining tasks."""
 
 from __future__ import annotations
 

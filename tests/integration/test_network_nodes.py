@@ -1,4 +1,4 @@
-"""Networks across machines, isolation, ways out, restart of the agent, drift, and what is left at the end."""
+"""Networks across machines: isolation, outbound access, agent restarts, drift repair and cleanup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page in a browser, over a made-up cluster: whether everybody can use it, and what is typed and clicked there.
+"""The web UI in a browser, over a sample cluster: accessibility, forms and buttons.
 
 `SCREENSHOT=docs/ui.png pytest tests/integration/test_page.py` takes the README's picture anew.
 """

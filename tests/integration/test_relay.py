@@ -1,4 +1,4 @@
-"""IPv6 clients of published ports: a few are carried by the agent, many by a process of its own."""
+"""IPv6 clients of published ports: the agent proxies a few itself, and many through a helper process."""
 
 from __future__ import annotations
 

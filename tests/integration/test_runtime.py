@@ -1,4 +1,4 @@
-"""Real containers under conmon and runc: their life, their ends, and what is left of them."""
+"""Real containers under conmon and runc: lifecycle, exits and cleanup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A client at the streams of a container's own process, from before it starts."""
+"""Attaching to the streams of a container's main process, also before it starts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The agent killed at any moment of a container's life: the next one finds its way, and nothing is left."""
+"""If the agent is killed at any point in a container's lifecycle, the next agent recovers and nothing leaks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a container really is: every field of the spec, seen from inside or in the kernel's files."""
+"""Every field of the spec takes effect, as seen from inside the container or in the kernel's files."""
 
 from __future__ import annotations
 

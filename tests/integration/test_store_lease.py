@@ -1,4 +1,4 @@
-"""The thread that keeps a lease alive, over a real etcd: with a stream that stays open, and with one for each time."""
+"""The lease keep-alive thread against a real etcd, with one long-lived stream and with a stream per renewal."""
 
 from __future__ import annotations
 

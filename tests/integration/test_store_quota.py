@@ -1,4 +1,4 @@
-"""The store reaches its quota: it says so, makes room by itself, and has lost nothing."""
+"""A store that reaches its quota reports it, frees space automatically, and loses nothing."""
 
 from __future__ import annotations
 

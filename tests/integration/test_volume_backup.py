@@ -1,4 +1,4 @@
-"""Backups by restic: what was saved comes back, of one moment, and only those who have the password read it."""
+"""restic backups restore the saved data, are point-in-time snapshots, and cannot be read without the password."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A volume's copy is the volume: whatever the names, owners, times, links, holes and attributes; also in passes."""
+"""Full and incremental volume copies preserve names, owners, times, links, holes and extended attributes."""
 
 # Names here are of any bytes, which pathlib does not take.
 # ruff: noqa: PTH101, PTH102, PTH103, PTH104, PTH108, PTH115, PTH118, PTH120, PTH211

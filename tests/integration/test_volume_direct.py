@@ -1,4 +1,4 @@
-"""Volumes that go straight from node to node: only between those that are meant, whole or not at all."""
+"""Direct volume transfers between nodes accept only the expected peer, and apply completely or not at all."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a copy that has come does to what its node had under the volume's name."""
+"""How a received copy replaces the data that its node already had under the volume's name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`make compare-docker`: prints what a container finds here and not under dockerd, or the other way round, and why.
+"""`make compare-docker`: prints how a container differs under pyswarm and under dockerd, with the reasons.
 
 Exits 1 for a difference without a reason. `--record` keeps what dockerd gave for the tests, which have none.
 """

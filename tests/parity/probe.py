@@ -1,4 +1,4 @@
-"""Runs inside a container, with nothing but Python's standard library, and prints as JSON what it may do there."""
+"""Runs inside a container with only Python's standard library, and prints as JSON what it is allowed to do."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node that folds every delta into its complete set holds what the complete set would be now."""
+"""Applying every delta to a node's assignments gives the same result as sending the complete set."""
 
 from __future__ import annotations
 

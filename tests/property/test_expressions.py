@@ -1,4 +1,4 @@
-"""Filters by name match what Python's matcher does, in a time that nobody can make endless."""
+"""Name filters match like Python's `re`, and no pattern can make them take unbounded time."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Laws of a task's life: it only moves forward, it ends, an unhealthy verdict needs its failures."""
+"""A task's state only moves forward, it terminates, and it becomes unhealthy only after enough failed checks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The checker of histories against the definition itself, and on histories that a broken store would give."""
+"""Checks the linearizability checker against the definition, and on histories from a broken store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tails and parses of arbitrary logs agree with the plain reading of them."""
+"""Tailing and parsing arbitrary logs agrees with a simple reference implementation."""
 
 from __future__ import annotations
 

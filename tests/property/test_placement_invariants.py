@@ -1,4 +1,4 @@
-"""Whatever happens: nothing is given twice, nothing fits where it does not, and planning again plans nothing."""
+"""Nothing is allocated twice, no task is placed where it does not fit, and planning again changes nothing."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Whatever managers, containers and crashes do in whatever order: a task runs once, its state never goes
-back, and in the end the machine holds what is assigned to it and nothing else."""
+"""In any order of assignments, container exits and crashes, a task runs once, its state never goes back, and the
+machine ends up with exactly its assigned tasks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`python -m tests.sim --seeds N`: play N histories; `--seed S` replays one and tells its story."""
+"""`python -m tests.sim --seeds N` runs N simulations; `--seed S` replays one and prints its log."""
 
 from __future__ import annotations
 

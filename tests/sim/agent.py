@@ -1,4 +1,4 @@
-"""A node: the agent's real decisions over containers that are made up.
+"""A simulated node: the agent's real decision logic over fake containers.
 
 What a container does is told by its image's name: `ok` runs for ever, `slow` takes ten seconds to start,
 `crash` exits with 1 soon after it started, `late` half a minute later, `flaky` now and then, `job` exits

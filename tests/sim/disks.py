@@ -1,4 +1,4 @@
-"""What the nodes' disks hold of volumes: told by the containers that start, and by nothing that managers write down."""
+"""Models the volume data on each node's disk from the containers that start, independently of the managers' records."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Trouble that lasts: dead nodes stay dead, drained and paused ones as they are, and all that is possible without them
-has to happen in time.
+"""The phase of lasting faults: dead, drained and paused nodes stay that way, and everything that is possible without
+them must happen in time.
 
 Nothing may wait for what cannot come. So with the trouble still there what was removed is gone, every update has got as
 far as it can, each slot has its task and each job its completions wherever a node takes them, what depends on them has

@@ -1,4 +1,4 @@
-"""What users and fate do in a history, by chance: each is a named step, so that the log reads as a story."""
+"""The random user actions and faults of a simulation. Each is a named step, so that the log is readable."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""One history: a seed becomes steps of users and fate; then some trouble lasts, and all that is possible without it
-must happen; then the faults end, and the cluster must converge."""
+"""One simulation: a seed generates user actions and faults. Then some faults persist, and everything that is still
+possible must happen. Finally all faults end, and the cluster must converge."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Histories and hunts on all cores: a history depends on its seed alone, so they need not know of each other."""
+"""Runs simulations on all cores. Each depends only on its seed, so they need no coordination."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""A manager for tests of the command line: the real Control service over the store in memory, on a unix socket,
-in a thread of its own. Agents are played: what they would answer is given by the test."""
+"""A manager for command line tests: the real Control service over an in-memory store, on a Unix socket, in its own
+thread. The test scripts the agents' replies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What docker's own client says that its commands take: `docker X --help` as data.
+"""Parses `docker X --help` into the flags that each of Docker's commands accepts.
 
 `python -m tests.unit.docker_flags` asks the docker that is installed (28 or newer; no daemon is needed) and writes
 tests/golden/docker_flags.json: review the difference. The tests hold pyswarm's commands against that file, so they

@@ -1,4 +1,4 @@
-"""A leading manager in memory for tests: controller, dispatcher, broker and control service over a MemoryStore."""
+"""An in-memory leader for tests: controller, dispatcher, broker and control service over a MemoryStore."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The Engine API over the store in memory, and a client for it: what tests of its handlers start from."""
+"""Test fixture: the Engine API over an in-memory store, and a client for it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cluster in memory for tests of the reconcilers: state, rounds, and short ways to make objects."""
+"""An in-memory cluster for reconciler tests: its state, the control loop's rounds, and object builders."""
 
 from __future__ import annotations
 

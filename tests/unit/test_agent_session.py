@@ -1,4 +1,4 @@
-"""The agent's session against a real server: registered, resent, lost assignments, demands that fail alone."""
+"""The agent's session against a real server: registration, resends, lost assignments, failed stream requests."""
 
 from __future__ import annotations
 

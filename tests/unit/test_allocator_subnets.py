@@ -1,4 +1,4 @@
-"""Networks that people ask for: what is refused, with the way out."""
+"""Invalid network requests are refused with a hint."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which systems give containers an AppArmor profile, and which: fed with what these systems answer."""
+"""Choosing the containers' AppArmor profile, from the responses of different systems."""
 
 from __future__ import annotations
 

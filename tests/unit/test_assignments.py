@@ -1,4 +1,4 @@
-"""What nodes are told: tasks, what they need, tables of networks and the ingress, and deltas of all that."""
+"""The assignments sent to nodes: tasks, their dependencies, network and ingress tables, and deltas."""
 
 from __future__ import annotations
 

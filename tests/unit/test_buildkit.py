@@ -1,4 +1,4 @@
-"""What BuildKit's clients ask, as our builds take it; and archives of the files that they send."""
+"""Converting BuildKit clients' requests to builds, and archiving the files that they send."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who gets a certificate, of which role."""
+"""The CA's rules for issuing certificates, and the role in each."""
 
 from __future__ import annotations
 

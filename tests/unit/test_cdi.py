@@ -1,4 +1,4 @@
-"""Devices by the Container Device Interface: descriptions, requests, and what becomes of a configuration."""
+"""Container Device Interface: specs, device requests, and the resulting OCI configuration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A seed's plan of faults: the same each time, within the run, and with every kind in it before long."""
+"""A seed's fault plan is deterministic, fits within the run, and soon covers every kind of fault."""
 
 from __future__ import annotations
 

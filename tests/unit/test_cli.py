@@ -1,4 +1,4 @@
-"""The command line in front of a real manager (store in memory, agents played)."""
+"""The command line against a real manager with an in-memory store and scripted agents."""
 
 from __future__ import annotations
 

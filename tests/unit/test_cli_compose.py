@@ -1,4 +1,4 @@
-"""What `pyswarm compose` decides, and the commands in front of a real manager (store in memory, agents played)."""
+"""`pyswarm compose`: its decisions, and its commands against a manager with an in-memory store and scripted agents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `compose events` calls the changes of a container."""
+"""The event names that `compose events` reports for a container's changes."""
 
 from __future__ import annotations
 

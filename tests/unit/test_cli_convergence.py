@@ -1,4 +1,4 @@
-"""When a service counts as converged, and what is said while it has not."""
+"""When a service counts as converged, and the progress output until then."""
 
 from __future__ import annotations
 

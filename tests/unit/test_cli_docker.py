@@ -1,4 +1,4 @@
-"""What pyswarm prints and sends, beside what docker's client did with the same cluster (tests/golden)."""
+"""Compares pyswarm's output and requests with those recorded from Docker's CLI (tests/golden)."""
 
 from __future__ import annotations
 

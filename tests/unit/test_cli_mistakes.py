@@ -1,4 +1,4 @@
-"""Typical mistakes at the command line: each answer names the cause and a way out."""
+"""Typical command line mistakes: each error names the cause and a fix."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When a command stops waiting for services that do not get there."""
+"""When a command stops waiting for services that do not converge."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The words of the command line as values, values as people read them, and the layout of tables."""
+"""Parsing command line values, formatting values for display, and table layout."""
 
 from __future__ import annotations
 

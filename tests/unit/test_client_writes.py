@@ -1,4 +1,4 @@
-"""What was read is written over, whatever the managers have noted of it since; what others have decided is not."""
+"""An update succeeds despite the managers' own changes since it was read, but conflicts with other users' changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When daemons see to their chores."""
+"""The timing of the daemons' periodic work."""
 
 from __future__ import annotations
 

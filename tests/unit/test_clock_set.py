@@ -1,5 +1,4 @@
-"""A leader whose clock is set while it works, or that follows one whose clock was ahead: nothing waits for a time that
-was never there."""
+"""If the leader's clock is changed, or its predecessor's was ahead, nothing waits for a wrong timestamp."""
 
 from __future__ import annotations
 

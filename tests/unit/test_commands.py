@@ -1,4 +1,4 @@
-"""Node commands: what is refused, what travels along, and that nothing is left behind."""
+"""Node commands: validation, streamed data and cleanup."""
 
 from __future__ import annotations
 

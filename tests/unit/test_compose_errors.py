@@ -1,4 +1,4 @@
-"""What a person reads when a Compose file is wrong: every mistake, its place, the way out."""
+"""Error messages for invalid Compose files: every problem is reported with its position and a fix."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""No field of a service is dropped without a word: each changes the specs, or is refused or warned about, or the table
-of attributes says what becomes of it. The fields and their forms are those that the loader runs by."""
+"""No service field is silently dropped: each changes the specs, is refused or warned about, or is explained in the
+table of attributes. The fields and their forms come from the loader's own model."""
 
 from __future__ import annotations
 

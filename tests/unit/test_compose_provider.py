@@ -1,4 +1,4 @@
-"""Provider services: the order, the command line, and what a program of the protocol's tells."""
+"""Provider services: their order, the provider's command line, and its protocol messages."""
 
 from __future__ import annotations
 

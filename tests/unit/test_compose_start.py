@@ -1,4 +1,4 @@
-"""Which files, directory and variables a project begins with, as docker compose finds them."""
+"""Finding a project's files, directory and variables in the same way as Docker Compose."""
 
 from __future__ import annotations
 

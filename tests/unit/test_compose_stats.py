@@ -1,4 +1,4 @@
-"""Shares of the processors, from reports that come now and then."""
+"""Computing CPU percentages from periodic usage reports."""
 
 from __future__ import annotations
 

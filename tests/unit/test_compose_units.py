@@ -1,4 +1,4 @@
-"""Durations, sizes and numbers, in and out."""
+"""Parsing and formatting durations, sizes and numbers."""
 
 from __future__ import annotations
 

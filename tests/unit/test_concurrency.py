@@ -1,4 +1,4 @@
-"""Nothing that is begun beside other work outlives it."""
+"""Background tasks never outlive the work that started them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What docker refuses of a container, in its words."""
+"""Invalid container settings are refused with Docker's messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Users and groups by a container's own files."""
+"""Resolving users and groups from a container's own files."""
 
 from __future__ import annotations
 

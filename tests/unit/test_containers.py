@@ -1,4 +1,4 @@
-"""What a container does and has changed, from what the machine says of it."""
+"""Reading a container's processes and file changes from the machine."""
 
 from __future__ import annotations
 

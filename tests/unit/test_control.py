@@ -1,4 +1,4 @@
-"""The control service over a leader in memory: versions, events, filters, what is never shown, repeated creates."""
+"""The control service over an in-memory leader: versions, events, filters, redaction and repeated creates."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The leader's loop over the store in memory: what is committed together, what is told to whom, what is never seen."""
+"""The leader's control loop over an in-memory store: atomic commits, notifications, and isolation of staged changes."""
 
 from __future__ import annotations
 

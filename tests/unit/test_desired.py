@@ -1,4 +1,4 @@
-"""What requests mean for the desired state: stacks whole or not at all, versions of files, refused removals."""
+"""How requests change the desired state: atomic stack deploys, secret and config versions, refused removals."""
 
 from __future__ import annotations
 

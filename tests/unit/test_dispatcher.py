@@ -1,4 +1,4 @@
-"""Sessions of agents with the leader: registered, heard, missed, forgiven; assignments out, reports in."""
+"""Agent sessions on the leader: registration, heartbeats, grace periods, assignments and status reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""DNS messages: read, answered from zones, held against an independent library."""
+"""Parsing and answering DNS messages, compared with an independent library."""
 
 from __future__ import annotations
 

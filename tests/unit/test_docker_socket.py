@@ -1,4 +1,4 @@
-"""Docker's socket in containers on workers: who may have it, and every byte on its way to the managers."""
+"""The Docker socket in containers on workers: authorization, and relaying all data to the managers."""
 
 from __future__ import annotations
 

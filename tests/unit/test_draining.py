@@ -1,4 +1,4 @@
-"""Who has to say that it sends no more to a task that stops, and when the task's node is told that all have."""
+"""Connection draining: which nodes must acknowledge a stopping task, and when its node is notified."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Images as docker's filters choose them."""
+"""Docker's image filters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Streams to Docker's clients go on when another manager leads."""
+"""Streams to Docker clients continue after a leader change."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `pyswarm why` says: what is wrong, since when, what was tried, what to do."""
+"""The output of `pyswarm why`: the problem, its start time, the attempts so far, and the fix."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Certificates from a CA outside, over real TLS: what it is asked, what of its answers is believed, and what not."""
+"""An external CA over real TLS: the signing requests, and the validation of its responses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node that is cut off stops what another one may go on with, before it does."""
+"""Fencing: an isolated node stops its failover tasks before another node takes them over."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Another version from where this one came: real package managers, whose repositories are folders."""
+"""Downloading another version from the installation's source, with real package managers and local repositories."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What services and nodes use, from the reports of the agents."""
+"""The resource usage of services and nodes, computed from the agents' reports."""
 
 from __future__ import annotations
 

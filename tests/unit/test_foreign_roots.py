@@ -1,4 +1,4 @@
-"""Roots that would end the cluster's control are refused before anything changes, whoever brings them."""
+"""Root CAs that would make the cluster unusable are refused before anything changes, whatever their source."""
 
 from __future__ import annotations
 

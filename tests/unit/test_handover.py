@@ -1,4 +1,4 @@
-"""Files that the agent of the same machine hands over at a socket; one of an earlier release does not come to it."""
+"""Passing files to the local agent over a socket, and the fallback for agents of earlier releases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is found to be wrong with machines, from facts as different systems tell them."""
+"""Node health checks, from facts as different systems report them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""A node's certificate and role: renewed in time, served without a restart, followed, and handed on honestly."""
+"""A node's certificate and role: timely renewal, reloading without a restart, role changes, and forwarded
+identities."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the agent does with a container's files, without the container: archives, stat, the bits of Go."""
+"""The agent's file operations for containers, tested without one: archives, stat, and Go's file mode bits."""
 
 from __future__ import annotations
 

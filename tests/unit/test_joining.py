@@ -1,4 +1,4 @@
-"""Being let in by a manager, over real TLS."""
+"""Joining a cluster through a manager, over real TLS."""
 
 from __future__ import annotations
 

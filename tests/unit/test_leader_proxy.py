@@ -1,4 +1,4 @@
-"""The proxy in front of the leader: here, elsewhere, nobody, and what happens to calls while that changes."""
+"""The leader proxy with a local leader, a remote one or none, and calls during a leader change."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A time of leading ends without ending the manager's process."""
+"""Losing leadership does not end the manager's process."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the machine has no more of, told apart from what is wrong; and limits that are raised."""
+"""Telling resource exhaustion from other errors, and raising resource limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whether another manager still answers: a socket tells the living, the dead, and those that nobody knows."""
+"""Probing another manager's socket to tell whether it is alive, dead or in an unknown state."""
 
 from __future__ import annotations
 

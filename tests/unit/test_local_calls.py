@@ -1,4 +1,4 @@
-"""Calls without gRPC's library, held to what the library makes of the same server."""
+"""gRPC calls made without the gRPC library give the same results as the library."""
 
 from __future__ import annotations
 

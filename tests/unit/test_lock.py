@@ -1,4 +1,4 @@
-"""The lock on a manager's keys: what lies on its disk with and without it, and the way back."""
+"""Autolock: a manager's key files with and without it, and turning it off again."""
 
 from __future__ import annotations
 

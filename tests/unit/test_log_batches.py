@@ -1,4 +1,4 @@
-"""Many lines of a log in one message: the same lines come out, whoever reads them and however they are cut."""
+"""Batched log lines decode to the same lines, for any reader and any batch boundaries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lines of containers on their way to log servers: what each protocol makes of them, and that none is left behind."""
+"""Forwarding container logs to log servers: each protocol's format, and that no line is lost."""
 
 from __future__ import annotations
 

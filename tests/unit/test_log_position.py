@@ -1,4 +1,4 @@
-"""Wherever a log is cut, its reader gets each line once."""
+"""Resuming a log at any position delivers each line exactly once."""
 
 from dataclasses import replace
 

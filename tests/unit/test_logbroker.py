@@ -1,4 +1,4 @@
-"""Demands and their answers: found each other, held back, lost, taken over; and logs put together from them."""
+"""The stream broker: matching requests with replies, backpressure, loss and takeover; and merging logs from them."""
 
 from __future__ import annotations
 

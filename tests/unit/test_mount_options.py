@@ -1,4 +1,4 @@
-"""Options of a tmpfs as people write them, and passwords that messages must not tell."""
+"""Parsing tmpfs options, and keeping passwords out of error messages."""
 
 from __future__ import annotations
 

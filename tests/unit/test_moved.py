@@ -1,4 +1,4 @@
-"""Modules answer to the names of earlier releases."""
+"""Moved modules can still be imported under the names of earlier releases."""
 
 from __future__ import annotations
 

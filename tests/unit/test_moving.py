@@ -1,4 +1,4 @@
-"""A node's address, on this machine's loopback."""
+"""Changes of a node's address, tested on the loopback interface."""
 
 from __future__ import annotations
 

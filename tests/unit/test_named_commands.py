@@ -1,4 +1,4 @@
-"""Commands that messages and documents tell people to run exist, with the flags that they are told to give."""
+"""Every command and flag that a message or document recommends exists."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the agent sets on the machine, fed with what machines have."""
+"""The agent's changes to the host's network settings, for different initial states."""
 
 from __future__ import annotations
 

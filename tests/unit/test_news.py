@@ -1,4 +1,4 @@
-"""Who waits is woken by what he waits for, and by nothing else."""
+"""`Client.wait_for_change` wakes only for changes that match its filters."""
 
 import asyncio
 

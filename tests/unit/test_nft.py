@@ -1,4 +1,4 @@
-"""Text of packet rule changes: only differences, in an order that nftables takes."""
+"""nftables changes contain only the differences, in an order that nftables accepts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commands to nodes: what goes out comes in, each is served, and what release 0.1.0 asks is understood."""
+"""Node commands round-trip, each has a handler, and those of release 0.1.0 are understood."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When clients are led to a new task: real sockets of this process."""
+"""Readiness: when a new task starts to get traffic, tested with real sockets."""
 
 from __future__ import annotations
 

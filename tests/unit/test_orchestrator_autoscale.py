@@ -1,4 +1,4 @@
-"""Autoscaling: recommendations, the window, the figures."""
+"""Autoscaling: recommendations, the cooldown window, and usage metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cron schedules: the grammar, the calendar, clocks that jump, and what is made up for."""
+"""Cron schedules: the grammar, the calendar, clock jumps, and catching up on missed runs."""
 
 from __future__ import annotations
 

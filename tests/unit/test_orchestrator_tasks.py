@@ -1,4 +1,4 @@
-"""What replaces a task and what does not; which versions of configs go."""
+"""Which changes replace a task, and which old config versions are removed."""
 
 from __future__ import annotations
 

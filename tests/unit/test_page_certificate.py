@@ -1,4 +1,4 @@
-"""The certificate of the managers' page: its key is sealed, shown to nobody, and kept by changes of other settings."""
+"""The web UI's certificate: its key is encrypted at rest, never shown, and survives changes to other settings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page that managers serve: who signs in sees and does what their role allows, and nobody else anything."""
+"""Password sign-in to the web UI: users get their role's permissions, and anonymous visitors get none."""
 
 from __future__ import annotations
 

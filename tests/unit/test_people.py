@@ -1,4 +1,4 @@
-"""What users of the cluster may do: every method, other people's things, power over nodes, passwords and sessions."""
+"""RBAC: every method, other stacks' objects, privileges on nodes, passwords and sessions."""
 
 from __future__ import annotations
 

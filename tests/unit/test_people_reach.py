@@ -1,4 +1,4 @@
-"""Ways round a role by what a node, or a later deploy, makes of a request."""
+"""A role cannot be bypassed through the way that a node or a later deploy interprets a request."""
 
 import json
 from dataclasses import replace

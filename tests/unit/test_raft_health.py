@@ -1,4 +1,4 @@
-"""What the leader makes of its members and its nodes' roles: the next change of the group, and the records."""
+"""The leader's next Raft membership change and node record updates, given its members and the nodes' roles."""
 
 from __future__ import annotations
 

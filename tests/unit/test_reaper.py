@@ -1,4 +1,4 @@
-"""Containers made by hand that go with their task (`docker run --rm`)."""
+"""Standalone containers that are removed when their task exits (`docker run --rm`)."""
 
 from __future__ import annotations
 

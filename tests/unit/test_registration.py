@@ -1,4 +1,4 @@
-"""What a node may say of itself."""
+"""Validation of the description that a node registers with."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whose eyes a registry's login is for: redirects, token services, and challenges of several kinds."""
+"""Registry credentials go only to their intended host: redirects, token services and challenges."""
 
 from __future__ import annotations
 

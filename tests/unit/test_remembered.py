@@ -1,4 +1,4 @@
-"""The Engine API asks its manager once for each person and revision, and never answers with what is old."""
+"""The Engine API's response cache asks the manager once per user and revision, and never returns stale data."""
 
 from __future__ import annotations
 

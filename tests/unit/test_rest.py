@@ -1,4 +1,4 @@
-"""The Engine API's frame: versions, errors, filters."""
+"""The Engine API's common behavior: versions, errors, filters."""
 
 from __future__ import annotations
 

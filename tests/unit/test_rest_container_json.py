@@ -1,4 +1,4 @@
-"""Containers as docker's clients read them, and what they ask for as specs."""
+"""Converting containers to Docker's JSON, and Docker's create requests to specs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Containers, images and builds over HTTP: the node's answers are played, the managers' state is real."""
+"""Containers, images and builds over HTTP, with real manager state and scripted node replies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Events as docker tells them."""
+"""Events in Docker's format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every route refuses as dockerd does: what is not there, what has the wrong type, what is at odds with what is.
+"""Every route reports errors as dockerd does: missing objects, wrong types and conflicts.
 
 The requests are made from the routes themselves, so a new one is held to the same. Statuses are those that dockerd 28.5
 answers, but for its 500s to mistakes of the client.

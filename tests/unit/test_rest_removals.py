@@ -1,4 +1,4 @@
-"""Docker's clients mean one machine, and one thing by a name: nothing else goes."""
+"""Removals through the Engine API affect only the named object on one machine, as Docker's clients expect."""
 
 import base64
 import json

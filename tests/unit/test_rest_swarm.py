@@ -1,4 +1,4 @@
-"""The Swarm half of the Engine API: what Docker's clients read, write, and are told when they are wrong."""
+"""The Engine API's Swarm routes: reads, writes and errors."""
 
 from __future__ import annotations
 

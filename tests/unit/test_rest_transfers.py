@@ -1,4 +1,4 @@
-"""What buildah says of a copy, as docker's clients read it."""
+"""Converting buildah's transfer progress to Docker's format."""
 
 from __future__ import annotations
 

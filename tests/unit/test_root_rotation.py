@@ -1,4 +1,4 @@
-"""Replacing the root CA: what signs, who is to renew when, when the old root goes, and that TLS holds throughout."""
+"""Root CA rotation: signing, the order of renewals, dropping the old root, and TLS working throughout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a call still has to say when it is over."""
+"""A request stream ends with its call, and its cleanup still runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who may call what: every method of the API with every kind of certificate, over real TLS; and errors on their way."""
+"""Authorization of every API method for every kind of certificate, over real TLS; and error propagation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which tasks of a service go first: the ranking of placement, seen from the other side."""
+"""Which tasks are removed first when scaling down: the reverse of the placement ranking."""
 
 from __future__ import annotations
 

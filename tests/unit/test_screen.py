@@ -1,4 +1,4 @@
-"""Tables on a terminal: no wider than it."""
+"""Tables fit the terminal's width."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a deploy or update does about images: logins, digests, and names that mean nothing."""
+"""Image resolution during a deploy or update: logins, digests, and images that do not exist."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a machine lacks, and how the next one gets the program."""
+"""Finding a machine's missing packages, and the hint for installing pyswarm on another machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What doctor finds stands in a node's description for as long as it is so."""
+"""A `doctor` finding stays in the node's description until the problem is gone."""
 
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""Tables as a node keeps them: whole, changed, gone."""
+"""A node's network tables: complete sets, changes and removals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cluster at a glance, from one look to the next."""
+"""The live overview of nodes and services, across refreshes."""
 
 from __future__ import annotations
 

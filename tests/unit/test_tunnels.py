@@ -1,4 +1,4 @@
-"""What the ways between nodes come to, from what each of them has seen."""
+"""Diagnosing the overlay paths between nodes from each node's probe results."""
 
 from __future__ import annotations
 

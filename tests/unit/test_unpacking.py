@@ -1,4 +1,4 @@
-"""Archives from elsewhere, by Python's own filters and by the rules for a Python that has none."""
+"""Safe extraction of untrusted archives, with Python's tar filters and with the fallback for versions without them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which node is upgraded when, with what, and what speaks against going on."""
+"""The order of node upgrades, the choice of packages, and the conditions that stop an upgrade."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a volume needs is not taken from it: the secret of its backups, and a node where its service can run."""
+"""A volume's backup secret, and a node that can run its service, cannot be taken away from it."""
 
 from dataclasses import replace
 

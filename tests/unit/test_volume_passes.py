@@ -1,4 +1,4 @@
-"""What the manager makes of two agents' answers while a volume goes from one to the other."""
+"""How the manager handles both agents' replies during a volume transfer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What becomes of a volume is told wherever people look."""
+"""A volume's state changes are reported everywhere that users see them."""
 
 from dataclasses import replace
 

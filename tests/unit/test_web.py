@@ -1,4 +1,4 @@
-"""What the page is told of the cluster, and what people do with it."""
+"""The cluster state that the web UI receives, and the actions that it offers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Compose files on the page: mistakes at their lines, the plan, the deploy, and what of this machine stays unread."""
+"""Deploying from the web UI: errors by line, the plan, the deploy, and no access to the server's own files."""
 
 from __future__ import annotations
 

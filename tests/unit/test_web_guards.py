@@ -1,4 +1,4 @@
-"""Who is let in to the page, and what other pages cannot do with it."""
+"""Authentication for the web UI, and protection from other sites."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Logs on the page: the past in pieces, what comes, and the file."""
+"""Logs in the web UI: paged history, live lines, and the download."""
 
 from __future__ import annotations
 

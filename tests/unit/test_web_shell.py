@@ -1,4 +1,4 @@
-"""A shell on the page: what goes to the container, what comes back, and the terminal's frame."""
+"""The web UI's shell: input, output, and the terminal's frame."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The time line: what is worth a line, in which words, and the stream of it."""
+"""The web UI's timeline: which events are shown, their text, and the stream."""
 
 from __future__ import annotations
 

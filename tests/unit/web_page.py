@@ -1,4 +1,4 @@
-"""The page's server over a manager in memory, and somebody who is in: what tests of its handlers start from."""
+"""Test fixture: the web UI's server over an in-memory manager, with a signed-in user."""
 
 from __future__ import annotations
 

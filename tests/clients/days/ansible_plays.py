@@ -1,4 +1,4 @@
-"""A day with Ansible: the playbook beside this file is played, played again, only looked at, and taken back.
+"""An Ansible session: the playbook in this directory is run, run again, run in check mode, and undone.
 
 Wants DOCKER_HOST, PORT (free), the image `busybox` in the engine and an empty working folder; prints which tasks
 changed something and which failed, and why.

@@ -1,4 +1,4 @@
-"""A day with docker-py: a program that keeps containers, networks, volumes, images and services by the library.
+"""A docker-py session that manages containers, networks, volumes, images and services.
 
 Wants DOCKER_HOST and the image `busybox` in the engine, which is a swarm's manager; prints what was answered.
 """

@@ -1,4 +1,4 @@
-"""A day of single requests, as libraries in any language send them: the statuses and words that their callers go by.
+"""A session of raw HTTP requests, which checks the status codes and messages that client libraries rely on.
 
 Wants DOCKER_HOST and the image `busybox` in the engine; prints what was answered.
 """

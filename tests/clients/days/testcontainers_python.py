@@ -1,4 +1,4 @@
-"""A day with Testcontainers for Python: a team's tests make the containers that they need, and leave none behind.
+"""A Testcontainers for Python session: tests create the containers that they need and leave none behind.
 
 Wants DOCKER_HOST, the images `busybox` and the reaper's in the engine; prints what was found.
 """
