@@ -78,13 +78,11 @@ class Container:
 
     @property
     def state(self) -> State:
-        return container_state.state(self.task, standalone=self.service is not None, again=self.again)
+        return container_state.state(self.task, by_hand=self.service is not None, again=self.again)
 
     def described(self, now: float) -> str:
         """Return the status text, such as `Up 3 hours`."""
-        return container_state.described(
-            self.task, now, standalone=self.service is not None, again=self.again
-        )
+        return container_state.described(self.task, now, by_hand=self.service is not None, again=self.again)
 
     @property
     def again(self) -> bool:

@@ -16,19 +16,19 @@ LIVE = ("running", "paused", "restarting")
 """The states that `ps` shows without `--all`."""
 
 
-def state(task: Task | None, *, standalone: bool = False, again: bool = False) -> State:
+def state(task: Task | None, *, by_hand: bool = False, again: bool = False) -> State:
     """Return the state of a task's container. `task` is None for a standalone container that was never started.
 
-    `standalone` marks a standalone container. `again` means that a new task follows if this one has ended."""
+    `by_hand` marks a standalone container. `again` means that a new task follows if this one has ended."""
     if task is None:
         return "created"
     status = task.status
     if terminal(status.state):
         if again and status.state != TaskState.SHUTDOWN:
             return "restarting"
-        if standalone and task.restarts:  # it was stopped between two runs
+        if by_hand and task.restarts:  # it was stopped between two runs
             return "exited"
-        return "exited" if began(status) else "created" if standalone else "dead"
+        return "exited" if began(status) else "created" if by_hand else "dead"
     if status.state == TaskState.RUNNING or (status.state == TaskState.STARTING and status.started_at):
         return "paused" if status.paused else "running"
     return "restarting" if task.restarts else "created"
@@ -44,10 +44,10 @@ def health(status: TaskStatus) -> str:
     return "unhealthy" if status.health and terminal(status.state) else status.health
 
 
-def described(task: Task | None, now: float, *, standalone: bool = False, again: bool = False) -> str:
+def described(task: Task | None, now: float, *, by_hand: bool = False, again: bool = False) -> str:
     """Return Docker's status text, such as `Up 5 minutes (healthy)`, `Exited (1) 2 hours ago` or `Created`."""
     status = task.status if task is not None else TaskStatus()
-    match state(task, standalone=standalone, again=again):
+    match state(task, by_hand=by_hand, again=again):
         case "running" | "paused" as what:
             return f"Up {human.duration(now - (status.started_at or status.timestamp))}{_aside(status, what)}"
         case "exited":

@@ -140,7 +140,7 @@ def test_states(status: dict[str, Any], restarts: int, found: str, shown: str) -
 
 def test_a_container_made_by_hand_is_there_before_and_without_a_run() -> None:
     failed = replace(TASK, status=TaskStatus(state=TaskState.REJECTED))
-    assert (state(None), state(failed, standalone=True), described(None, NOW)) == (
+    assert (state(None), state(failed, by_hand=True), described(None, NOW)) == (
         "created",
         "created",
         "Created",
