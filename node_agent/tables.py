@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 
 class Tables:
-    """The complete current tables."""
+    """The node's complete, current network tables."""
 
     def __init__(self) -> None:
         self.networks: dict[str, NetworkTable] = {}

@@ -52,8 +52,8 @@ async def groups(client: Client) -> Sequence[Sequence[Volume]]:
 
 
 async def save(client: Client, writer: Writer) -> Sequence[str]:
-    """Save all volumes that have a home, each consistency group as of one moment, and return their names. Raises
-    Conflict when a home is unreachable."""
+    """Save all volumes that have a home node, with one snapshot per consistency group, and return their names. Raises
+    Conflict when a home node is unreachable."""
     homes = {node.id: node for node in await client.nodes()}
     saved: list[str] = []
     for group in await groups(client):
@@ -106,7 +106,7 @@ def _names(volumes: Sequence[Volume]) -> str:
 
 
 async def load(client: Client, name: str, archive: Iterator[bytes]) -> None:
-    """Load a volume's data on the manager's node, and make that node its home."""
+    """Load a volume's data on the manager's node, and make that node its home node."""
     volume = await client.get(Volume, name)
     await node_client.ask(
         client, LoadVolume(name=name, labels=dict(volume.spec.labels)), data=pieces(archive)

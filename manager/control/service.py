@@ -117,7 +117,7 @@ class ManagerInfo:
     sign_client: Callable[[Cluster, str, str], str]
     """Cluster, name and request (PEM) -> an administrator's certificate (PEM)."""
     sign_user: Callable[[Cluster, str, str], str]
-    """The same, for the user with this id."""
+    """Signs a client certificate for the user with this id."""
     trust: Callable[[Cluster], str]
     """Returns the currently trusted roots (PEM)."""
     begin_rotation: Callable[[Cluster, RotateCARequest], Cluster]

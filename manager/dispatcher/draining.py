@@ -26,7 +26,7 @@ class _Drain:
 
 
 class ConnectionDraining:
-    """Tracks the stopping tasks that are being removed from the tables."""
+    """Tracks the stopping tasks that are being removed from DNS and load balancing."""
 
     def __init__(self) -> None:
         self._draining: dict[str, _Drain] = {}
@@ -63,8 +63,8 @@ class ConnectionDraining:
         return notices
 
     def applied(self, node_id: str, number: int) -> Mapping[str, tuple[str, ...]]:
-        """Record that the node has applied the tables of `number`. Returns the tasks that no longer get traffic, by
-        node id."""
+        """Record that the node has applied the network tables with version `number`. Returns the tasks that no longer
+        get traffic, by node id."""
         for drain in self._draining.values():
             if drain.number <= number:
                 drain.waiting.discard(node_id)

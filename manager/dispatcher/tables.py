@@ -255,7 +255,7 @@ def _mesh_ports(service: Service) -> tuple[PortConfig, ...]:
 
 
 class Tables:
-    """All tables. Each is built on first use and then kept up to date."""
+    """The network, ingress and proxy tables. Each is built on first use and then kept up to date."""
 
     def __init__(self, view: View) -> None:
         self.networks: dict[str, MemberTable] = {}

@@ -28,7 +28,8 @@ from pyswarm.objects import VolumeCopy
 CLEANUP = 5.0
 """Seconds to wait for the target to remove the partial data of a failed copy."""
 LONG_PASS = 10.0
-"""Seconds. After a longer live pass another one follows, so that fewer changes are left for the freeze."""
+"""Seconds. A transfer that takes longer is repeated, so that fewer changes are left for the time when containers are
+paused."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

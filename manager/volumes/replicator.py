@@ -21,7 +21,7 @@ from pyswarm.status.reasons import copy_failure, reason, with_copy_failure
 log = logging.getLogger(__name__)
 
 SOON = 3.0
-"""Seconds before the next attempt when the home has not created the volume yet."""
+"""Seconds before the next attempt when the home node has not created the volume yet."""
 BACKOFF = 3
 MOST_BACKOFF = 900.0
 """A failed attempt is followed by a pause BACKOFF times as long, up to these seconds, so that a copy that cannot

@@ -71,7 +71,7 @@ class ScheduledWork(VolumeWork, ABC):
     """Periodic work on volumes. It is cancelled for a volume that begins to move, which `VolumeMover` handles."""
 
     async def run(self) -> None:
-        """Find what is due, and do it."""
+        """Find the volume operations that are due, and run them."""
         self._controller.observe(self._observe)
         async with asyncio.TaskGroup() as group:
             while True:

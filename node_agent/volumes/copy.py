@@ -126,7 +126,7 @@ class Pass:
     manifests: Path | None = None
     """The block hashes of what the receiver has. None: the stream is only a tar archive."""
     staged: Path | None = None
-    """The end of the stream, written during the freeze."""
+    """The end of the stream, written while the containers are paused."""
     began: int | None = None
     """Files changed after this time (in nanoseconds) are sent again by the next pass. None if the source is frozen."""
 

@@ -24,7 +24,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound
 from pyswarm.specs import Hook
 
 MOST = 60.0
-"""Maximum duration of a freeze, in seconds."""
+"""The longest time that containers may be paused for a snapshot, in seconds."""
 
 
 class Worker(Protocol):

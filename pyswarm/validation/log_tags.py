@@ -36,7 +36,7 @@ def problem(template: str) -> str:
 
 
 class _Sample(Struct):
-    """Remembers a field that a template asked for in vain."""
+    """Remembers a field that a template used but that does not exist."""
 
     unknown = ""
 

@@ -82,7 +82,10 @@ def test_what_a_task_gets(task: Task, names: list[str]) -> None:
             r"device_requests\[0\]: this node has no device for tpu",
         ),
         (asking(DeviceRequest(capabilities=("gpu",), driver="amd")), "no device for amd"),
-        (asking(DeviceRequest(capabilities=("gpu",), count=3)), "has 2 of nvidia.com/gpu, not 3"),
+        (
+            asking(DeviceRequest(capabilities=("gpu",), count=3)),
+            "3 devices of kind nvidia.com/gpu were requested, but this node has 2",
+        ),
         (asking(DeviceRequest(capabilities=("gpu",), device_ids=("7",))), "has no nvidia.com/gpu=7"),
         (asking(named=("amd.com/gpu=0",)), "has no amd.com/gpu=0: it has nvidia.com/gpu=0, "),
     ],

@@ -34,7 +34,7 @@ def test_good_versions(version: tuple[int, int, int]) -> None:
         ((3, 4, 20), "can lose acknowledged writes"),
         ((3, 5, 0), "can lose or corrupt"),
         ((3, 5, 5), "can lose or corrupt"),
-        ((4, 0, 0), "newer"),
+        ((4, 0, 0), "too new"),
     ],
 )
 def test_bad_versions(version: tuple[int, int, int], reason: str) -> None:

@@ -127,7 +127,7 @@ BAD: list[tuple[ServiceSpec, str]] = [
         container(
             configs=(FileReference(source_name="a", target="t"), FileReference(source_name="b", target="t"))
         ),
-        r"configs\[1\]\.target: a and b both go to t",
+        r"configs\[1\]\.target: a and b are both mounted at t",
     ),
     (container(healthcheck=Healthcheck(test=("curl", "x"))), r"healthcheck\.test"),
     (container(healthcheck=Healthcheck(interval=-1.0)), r"healthcheck\.interval: cannot be negative"),
@@ -228,9 +228,9 @@ def test_all_problems_are_told_at_once() -> None:
             VolumeSpec(name="v", driver=Driver(options={"size": "1g"})),
             "cannot limit a volume's",
         ),
-        (validate.secret, SecretSpec(name="s", data=b""), "holds 1 to 512000 bytes"),
-        (validate.secret, SecretSpec(name="s", data=b"x" * 512_001), "holds 1 to 512000 bytes"),
-        (validate.config, ConfigSpec(name="c", data=b"x" * 1_024_001), "holds 1 to 1024000 bytes"),
+        (validate.secret, SecretSpec(name="s", data=b""), "must have 1 to 512000 bytes"),
+        (validate.secret, SecretSpec(name="s", data=b"x" * 512_001), "must have 1 to 512000 bytes"),
+        (validate.config, ConfigSpec(name="c", data=b"x" * 1_024_001), "must have 1 to 1024000 bytes"),
         (validate.node, NodeSpec(name="a/b"), "name"),
         (validate.node, NodeSpec(labels={"": "x"}), "a label needs a name"),
         (validate.cluster, ClusterSpec(heartbeat_period=0.01), "heartbeat_period"),

@@ -119,7 +119,7 @@ def test_a_stacks_secret_names_no_program_and_yields_to_the_clusters():
         return backup_of(state.view, Volume(id="v", spec=spec), bytes).secret
 
     assert used(theirs, ours) == "RESTIC_PASSWORD_FILE=/key"
-    with pytest.raises(Invalid, match="RESTIC_PASSWORD_COMMAND belongs"):
+    with pytest.raises(Invalid, match="RESTIC_PASSWORD_COMMAND is not allowed"):
         used(theirs)
 
 

@@ -260,7 +260,7 @@ async def test_an_oom_kill_is_told_apart(bench: Bench) -> None:
         ({"image": "missing"}, S.REJECTED, "manifest unknown"),
         ({"image": "nocommand"}, S.FAILED, "executable file not found"),
         ({"pids_mode": "service:db"}, S.FAILED, "service:db: cannot share that namespace"),
-        ({"network_mode": "service:db"}, S.REJECTED, "service:db: no such task"),
+        ({"network_mode": "service:db"}, S.REJECTED, "service:db: cannot share that namespace"),
         ({"healthcheck": Healthcheck(test=("CMD",))}, S.REJECTED, "healthcheck.test"),
         ({"env": ("A={{.Nope}}",)}, S.REJECTED, "env[0]"),
         ({"secrets": (FileReference(source_id="x", source_name="pw"),)}, S.REJECTED, "secret pw"),
