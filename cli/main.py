@@ -51,6 +51,7 @@ _ENTRIES = {
     "node": Entry("cli.commands.node:node", "Manage nodes", _NOUNS),
     "network": Entry("cli.commands.network:network", "Manage networks", _NOUNS),
     "volume": Entry("cli.commands.volume:volume", "Manage volumes", _NOUNS),
+    "domain": Entry("cli.commands.domain:domain", "Manage domains and their certificates", _NOUNS),
     "secret": Entry("cli.commands.secret:secret", "Manage secrets", _NOUNS),
     "config": Entry("cli.commands.config:config", "Manage configs", _NOUNS),
     "image": Entry("cli.commands.image:image", "Manage images on the nodes", _NOUNS),
@@ -95,7 +96,7 @@ _MEANT = {
     "scale": "service scale",
     **{
         f"{noun}s": f"{noun} ls"
-        for noun in ("service", "stack", "node", "task", "network", "volume", "secret")
+        for noun in ("service", "stack", "node", "task", "network", "volume", "secret", "domain")
     },
     "configs": "config ls",
     "contexts": "context ls",

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from manager.allocator import Allocator, check_network
+from manager.certificates.worker import CertificateWorker
 from manager.control.auth.authorization import Guard
 from manager.control.service import Control, ManagerInfo
 from manager.control.stacks import Builder
@@ -150,6 +151,9 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     builder = Builder(check, context.sealer.seal, context.sealer.open)
     control = Control(controller, dispatcher, broker, builder, context.clock, info)
     ca = CAService(ControllerStore(controller), context.authority, context.clock, info.managers)
+    certificates = CertificateWorker(
+        controller, context.clock, dispatcher.proxies, context.sealer.seal, context.sealer.open
+    )
     roles = _role_manager(context, controller, leadership)
     try:
         async with asyncio.TaskGroup() as group:
@@ -166,6 +170,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                 group.create_task(
                     part(controller, broker, context.clock, context.ids, locks, context.sealer.open).run()
                 )
+            group.create_task(certificates.run())
             group.create_task(roles.run())
             controller.observe(lambda revision, changes: _roles_noticed(roles, changes))
             guard = Guard(control, controller, context.clock)

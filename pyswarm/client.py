@@ -18,6 +18,7 @@ from pyswarm.api import (
     CreateRequest,
     DeployRequest,
     DeployResponse,
+    Domain,
     Empty,
     EventMessage,
     EventsRequest,
@@ -41,6 +42,7 @@ from pyswarm.api import (
     RemoveRequest,
     RemoveStackRequest,
     RemoveUserRequest,
+    RenewCertificateRequest,
     RotateCARequest,
     RotateRequest,
     SaveUserRequest,
@@ -408,6 +410,20 @@ class Client:
         return await self._stub.unary(
             "Control.IssueClient", IssueClientRequest(name=name, csr=csr, user=user)
         )
+
+    # ------------------------------------------------------------------------------ domains
+
+    async def domains(self) -> tuple[Domain, ...]:
+        """Return the status of every route."""
+        return (await self._stub.unary("Control.Domains", Empty())).domains
+
+    async def domain_ca(self) -> str:
+        """Return the root certificate (PEM) of the CA that signs names that are not public."""
+        return (await self._stub.unary("Control.DomainCA", Empty())).root
+
+    async def renew_certificate(self, host: str) -> None:
+        """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
+        await self._stub.unary("Control.RenewCertificate", RenewCertificateRequest(host=host))
 
     # ------------------------------------------------------------------------------ people
 

@@ -1060,6 +1060,8 @@ class ProxyReport(Message):
     tasks: tuple[TaskTraffic, ...] = ()
     node_id: str = ""
     """Set by the manager that receives the report."""
+    certificates: tuple[str, ...] = ()
+    """The ids of the certificates that it presents."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -743,7 +743,9 @@ class AcmeSettings(Message):
     profile: str = ""
     """The CA's certificate profile; "" is its default."""
     dns_command: str = ""
-    """Path of a program on the managers that publishes DNS-01 records; "" uses HTTP-01."""
+    """Path of a program on the managers that publishes DNS-01 records; wildcards need it."""
+    dns_always: bool = False
+    """Whether other names use DNS-01 too, instead of HTTP-01."""
     dns_wait: float = 0.0
     """Seconds to wait for a record to reach all name servers, after `dns_command` has returned."""
 

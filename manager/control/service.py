@@ -20,6 +20,7 @@ from manager.control.auth.rbac import Access, access_of, stack_of
 from manager.control.auth.redaction import blanked, box
 from manager.control.auth.users import UserService, shown, users_of
 from manager.control.auth.users import named as named_user
+from manager.control.certificates import DomainService
 from manager.control.desired import StillThere
 from manager.control.events import Events
 from manager.control.images import Images
@@ -147,6 +148,9 @@ class Control:
         self._builder = builder
         self._clock = clock
         self._own = info
+        domains = DomainService(controller, clock, dispatcher.proxies, builder.seal)
+        self.domains, self.domain_ca = domains.domains, domains.domain_ca
+        self.renew_certificate = domains.renew_certificate
         people = UserService(controller, clock, builder.seal, builder.unseal)
         self.users, self.save_user, self.remove_user = people.users, people.save_user, people.remove_user
         self.set_password, self.sign_in, self.sign_out = people.set_password, people.sign_in, people.sign_out

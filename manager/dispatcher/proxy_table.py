@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
+from manager.certificates.served import proxy_certificates, proxy_challenges
 from manager.dispatcher.members import ingress_network, ingress_target
 from manager.state import Changed, View
 from pyswarm.objects import (
@@ -112,8 +113,8 @@ class ProxyTracker:
         }
 
     def _renew_tls(self, view: View, change: ProxyTable) -> ProxyTable:
-        certificates: dict[str, ProxyCertificate] = {}
-        challenges: dict[str, ProxyChallenge] = {}
+        certificates = {each.id: each for each in proxy_certificates(view)}
+        challenges = {each.token: each for each in proxy_challenges(view)}
         new_certificates, old_certificates = _update(self._certificates, certificates, self._certificates)
         new_challenges, old_challenges = _update(self._challenges, challenges, self._challenges)
         return replace(

@@ -1,13 +1,14 @@
 """The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
 
 `reconcilers` lists them in the order in which they run within a round: clock correction; volumes; eviction from nodes;
-autoscaling; services; cron; rebalancing; garbage collection; and root CA rotation. The allocator and the scheduler run
-after them."""
+autoscaling; services; cron; rebalancing; garbage collection; root CA rotation; and domains' certificates. The allocator
+and the scheduler run after them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
+from manager.certificates.reconciler import CertificateReconciler
 from manager.orchestrator.autoscale import Autoscaler, Meter, TaskUse
 from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
@@ -45,4 +46,5 @@ def reconcilers(use: Mapping[str, TaskUse] | None = None) -> tuple[Reconciler, .
         TaskReaper(),
         VersionCollector(),
         RootRotation(),
+        CertificateReconciler(),
     )

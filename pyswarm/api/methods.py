@@ -42,6 +42,7 @@ from pyswarm.api.dispatcher import (
     SocketPiece,
     UpdateStatusRequest,
 )
+from pyswarm.api.domains import DomainCAResponse, DomainsResponse, RenewCertificateRequest
 from pyswarm.api.membership import (
     IssueRequest,
     IssueResponse,
@@ -132,6 +133,9 @@ METHODS: tuple[Method, ...] = (
     ),
     Method("Control", "Figures", FiguresRequest, FiguresResponse, server_stream=True, roles=_CONTROL),
     Method("Control", "Stats", StatsRequest, StatsResponse, roles=_CONTROL),
+    Method("Control", "Domains", Empty, DomainsResponse, roles=_CONTROL),
+    Method("Control", "DomainCA", Empty, DomainCAResponse, roles=_CONTROL),
+    Method("Control", "RenewCertificate", RenewCertificateRequest, Empty, roles=_CONTROL),
     Method("Control", "Users", Empty, UsersResponse, roles=_CONTROL),
     Method("Control", "SaveUser", SaveUserRequest, User, roles=_CONTROL),
     Method("Control", "RemoveUser", RemoveUserRequest, Empty, roles=_CONTROL),

@@ -111,6 +111,30 @@ class Code(StrEnum):
     PROXY_PORT_HELD = auto()
     PROXY_FAILED = auto()
 
+    # Why a domain is not ready.
+    PROXY_PENDING = auto()
+    PROXY_PROBLEM = auto()
+    NO_HEALTHY_TASK = auto()
+    CERTIFICATE_PENDING = auto()
+    CERTIFICATE_EXPIRING = auto()
+    CERTIFICATE_EXPIRED = auto()
+    RENEWAL_FAILED = auto()
+
+    # Why an attempt to get a certificate failed.
+    CERTIFICATE_UNUSABLE = auto()
+    SECRET_MISSING = auto()
+    CA_UNREACHABLE = auto()
+    CA_UNTRUSTED = auto()
+    CA_NEEDS_BINDING = auto()
+    CA_RATE_LIMITED = auto()
+    CA_REFUSED = auto()
+    CHALLENGE_NOT_SERVED = auto()
+    CHALLENGE_FAILED = auto()
+    DOMAIN_NOT_RESOLVED = auto()
+    DOMAIN_RESOLVES_ELSEWHERE = auto()
+    WILDCARD_NEEDS_DNS = auto()
+    DNS_COMMAND_FAILED = auto()
+
     # Why a node is not ready.
     JOINING = auto()
     HEARTBEAT_FAILURE = auto()

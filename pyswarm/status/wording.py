@@ -152,6 +152,31 @@ TEXT: dict[str, Template] = {
     Code.MOVE_NODE_REMOVED: "node {node} was removed",
     Code.MOVE_NODE_UNREACHABLE: "node {node} is unreachable",
     Code.RESTORE_CANCELLED: "it was cancelled by `volume update`",
+    # Domains and their certificates.
+    Code.PROXY_PENDING: "waiting for the nodes' proxies",
+    Code.PROXY_PROBLEM: "on {nodes}, {cause}",
+    Code.NO_HEALTHY_TASK: "{service} has no healthy task",
+    Code.CERTIFICATE_PENDING: "waiting for its certificate",
+    Code.CERTIFICATE_EXPIRING: _with(
+        "its certificate expires at {time}", "cause", ", and renewal failed: {cause}"
+    ),
+    Code.CERTIFICATE_EXPIRED: _with(
+        "its certificate expired at {time}", "cause", ", and renewal failed: {cause}"
+    ),
+    Code.RENEWAL_FAILED: "its certificate could not be replaced: {cause}",
+    Code.CERTIFICATE_UNUSABLE: "in the secret {secret}, {detail}",
+    Code.SECRET_MISSING: "the secret {secret} does not exist",
+    Code.CA_UNREACHABLE: "the CA at {url} cannot be reached: {detail}",
+    Code.CA_UNTRUSTED: "TLS to the CA at {url} failed: {detail}",
+    Code.CA_NEEDS_BINDING: "the CA requires external account binding",
+    Code.CA_RATE_LIMITED: "the CA's rate limit is reached: {detail}",
+    Code.CA_REFUSED: "the CA issued no certificate: {detail}",
+    Code.CHALLENGE_NOT_SERVED: _with("no node's proxy answers the CA's challenge", "cause", ": {cause}"),
+    Code.CHALLENGE_FAILED: _with("the CA's {challenge} check failed: {detail}", "cause", "; {cause}"),
+    Code.DOMAIN_NOT_RESOLVED: "{host} has no address in DNS",
+    Code.DOMAIN_RESOLVES_ELSEWHERE: "{host} resolves to an address that is not a node of this cluster ({address})",
+    Code.WILDCARD_NEEDS_DNS: "a wildcard certificate needs a DNS-01 challenge, and no DNS command is set",
+    Code.DNS_COMMAND_FAILED: "the DNS command {command} failed: {detail}",
     # Nodes.
     Code.PROXY_NOT_INSTALLED: "HAProxy is not installed",
     Code.PROXY_PORT_HELD: _with("port {port} is held", "holder", " by {holder}"),
@@ -235,6 +260,18 @@ def _health_advice(fields: Fields) -> str:
     )
 
 
+def _challenge_advice(fields: Fields) -> str:
+    if fields["challenge"] == "dns-01":
+        return (
+            "Check that the DNS command publishes the TXT record, or raise `pyswarm domain acme --dns-wait`."
+        )
+    return "Check that the CA can reach port 80 at every address of the domain."
+
+
+def _expiry_advice(fields: Fields) -> str:
+    return "" if fields["cause"] else "If the certificate is your own, deploy a newer one."
+
+
 ADVICE: Mapping[str, Template] = {
     Code.WAITING_FOR_VOLUME_NODE: _volume_node_advice,
     Code.REGISTRY_DENIED: "The registry refused access. Check the image name. For a private image, run "
@@ -257,6 +294,18 @@ ADVICE: Mapping[str, Template] = {
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
     Code.PROXY_NOT_INSTALLED: "Install it on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
+    Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
+    Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes, or forward ports 80 and 443 of {address} to them.",
+    Code.CHALLENGE_FAILED: _challenge_advice,
+    Code.WILDCARD_NEEDS_DNS: "Set one with `pyswarm domain acme --dns-command PATH`, or use your own certificate.",
+    Code.DNS_COMMAND_FAILED: "Check that {command} exists and works on every manager.",
+    Code.CA_UNREACHABLE: "Check the managers' route to the CA, and the directory in `pyswarm domain acme`.",
+    Code.CA_UNTRUSTED: "For a private CA, give its root with `pyswarm domain acme --cacert FILE`.",
+    Code.CA_NEEDS_BINDING: "Set it with `pyswarm domain acme --eab-key-id ID --eab-secret SECRET`.",
+    Code.SECRET_MISSING: "Create it with `pyswarm secret create {secret} FILE`.",
+    Code.CERTIFICATE_UNUSABLE: "Deploy a secret with a valid certificate for {name} and its key, in PEM.",
+    Code.CERTIFICATE_EXPIRING: _expiry_advice,
+    Code.CERTIFICATE_EXPIRED: _expiry_advice,
     Code.OOM_KILLED: _MORE_MEMORY,
     Code.COMMAND_NOT_FOUND: _NOT_IN_IMAGE,
     Code.COMMAND_NOT_EXECUTABLE: "The command is not executable. Set its execute bit (`chmod +x`) in the image or "

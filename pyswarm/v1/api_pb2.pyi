@@ -579,6 +579,62 @@ class FiguresResponse(_message.Message):
     machines: _containers.RepeatedCompositeFieldContainer[Use]
     def __init__(self, nodes: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., services: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[Use, _Mapping]]] = ..., machines: _Optional[_Iterable[_Union[Use, _Mapping]]] = ...) -> None: ...
 
+class Domain(_message.Message):
+    __slots__ = ("host", "path", "service_id", "service", "stack", "tls", "state", "reasons", "tasks", "issuer", "not_before", "not_after", "renew_at", "attempt_failed", "requests", "errors", "latency")
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    TLS_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    REASONS_FIELD_NUMBER: _ClassVar[int]
+    TASKS_FIELD_NUMBER: _ClassVar[int]
+    ISSUER_FIELD_NUMBER: _ClassVar[int]
+    NOT_BEFORE_FIELD_NUMBER: _ClassVar[int]
+    NOT_AFTER_FIELD_NUMBER: _ClassVar[int]
+    RENEW_AT_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_FAILED_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
+    ERRORS_FIELD_NUMBER: _ClassVar[int]
+    LATENCY_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    path: str
+    service_id: str
+    service: str
+    stack: str
+    tls: str
+    state: str
+    reasons: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Reason]
+    tasks: int
+    issuer: str
+    not_before: float
+    not_after: float
+    renew_at: float
+    attempt_failed: bool
+    requests: int
+    errors: int
+    latency: float
+    def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., service_id: _Optional[str] = ..., service: _Optional[str] = ..., stack: _Optional[str] = ..., tls: _Optional[str] = ..., state: _Optional[str] = ..., reasons: _Optional[_Iterable[_Union[_objects_pb2.Reason, _Mapping]]] = ..., tasks: _Optional[int] = ..., issuer: _Optional[str] = ..., not_before: _Optional[float] = ..., not_after: _Optional[float] = ..., renew_at: _Optional[float] = ..., attempt_failed: _Optional[bool] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ...) -> None: ...
+
+class DomainsResponse(_message.Message):
+    __slots__ = ("domains",)
+    DOMAINS_FIELD_NUMBER: _ClassVar[int]
+    domains: _containers.RepeatedCompositeFieldContainer[Domain]
+    def __init__(self, domains: _Optional[_Iterable[_Union[Domain, _Mapping]]] = ...) -> None: ...
+
+class DomainCAResponse(_message.Message):
+    __slots__ = ("root",)
+    ROOT_FIELD_NUMBER: _ClassVar[int]
+    root: str
+    def __init__(self, root: _Optional[str] = ...) -> None: ...
+
+class RenewCertificateRequest(_message.Message):
+    __slots__ = ("host",)
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    host: str
+    def __init__(self, host: _Optional[str] = ...) -> None: ...
+
 class SessionRequest(_message.Message):
     __slots__ = ("description", "session_id", "data_path_addr", "addr", "join_addr", "api_addr", "going_down", "running_tasks")
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]

@@ -884,7 +884,7 @@ class RaftSettings(_message.Message):
     def __init__(self, snapshot_interval: _Optional[int] = ..., keep_old_snapshots: _Optional[int] = ..., slow_follower_entries: _Optional[int] = ...) -> None: ...
 
 class AcmeSettings(_message.Message):
-    __slots__ = ("directory", "roots", "email", "eab_key_id", "eab_secret", "profile", "dns_command", "dns_wait")
+    __slots__ = ("directory", "roots", "email", "eab_key_id", "eab_secret", "profile", "dns_command", "dns_always", "dns_wait")
     DIRECTORY_FIELD_NUMBER: _ClassVar[int]
     ROOTS_FIELD_NUMBER: _ClassVar[int]
     EMAIL_FIELD_NUMBER: _ClassVar[int]
@@ -892,6 +892,7 @@ class AcmeSettings(_message.Message):
     EAB_SECRET_FIELD_NUMBER: _ClassVar[int]
     PROFILE_FIELD_NUMBER: _ClassVar[int]
     DNS_COMMAND_FIELD_NUMBER: _ClassVar[int]
+    DNS_ALWAYS_FIELD_NUMBER: _ClassVar[int]
     DNS_WAIT_FIELD_NUMBER: _ClassVar[int]
     directory: str
     roots: str
@@ -900,8 +901,9 @@ class AcmeSettings(_message.Message):
     eab_secret: str
     profile: str
     dns_command: str
+    dns_always: bool
     dns_wait: float
-    def __init__(self, directory: _Optional[str] = ..., roots: _Optional[str] = ..., email: _Optional[str] = ..., eab_key_id: _Optional[str] = ..., eab_secret: _Optional[str] = ..., profile: _Optional[str] = ..., dns_command: _Optional[str] = ..., dns_wait: _Optional[float] = ...) -> None: ...
+    def __init__(self, directory: _Optional[str] = ..., roots: _Optional[str] = ..., email: _Optional[str] = ..., eab_key_id: _Optional[str] = ..., eab_secret: _Optional[str] = ..., profile: _Optional[str] = ..., dns_command: _Optional[str] = ..., dns_always: _Optional[bool] = ..., dns_wait: _Optional[float] = ...) -> None: ...
 
 class ClusterSpec(_message.Message):
     __slots__ = ("name", "labels", "task_history_limit", "heartbeat_period", "heartbeat_grace", "node_cert_expiry", "default_log_driver", "autolock", "rebalance", "default_address_pool", "subnet_size", "data_path_port", "ingress_node_selector", "external_cas", "ui_addr", "ui_cert", "ui_key", "left", "raft", "ca_force_rotate", "acme")
@@ -1900,18 +1902,20 @@ class TaskTraffic(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., requests: _Optional[int] = ..., errors: _Optional[int] = ...) -> None: ...
 
 class ProxyReport(_message.Message):
-    __slots__ = ("challenges", "problems", "routes", "tasks", "node_id")
+    __slots__ = ("challenges", "problems", "routes", "tasks", "node_id", "certificates")
     CHALLENGES_FIELD_NUMBER: _ClassVar[int]
     PROBLEMS_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATES_FIELD_NUMBER: _ClassVar[int]
     challenges: _containers.RepeatedScalarFieldContainer[str]
     problems: _containers.RepeatedCompositeFieldContainer[Reason]
     routes: _containers.RepeatedCompositeFieldContainer[RouteTraffic]
     tasks: _containers.RepeatedCompositeFieldContainer[TaskTraffic]
     node_id: str
-    def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ...) -> None: ...
+    certificates: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ..., certificates: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Assignments(_message.Message):
     __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy")

@@ -35,6 +35,7 @@ from pyswarm.specs import (
 )
 from pyswarm.status.tasks import JOB_KINDS
 from pyswarm.validation import domains, lan_networks, templating
+from pyswarm.validation.acme import acme_problems
 from pyswarm.validation.capabilities import canonical
 from pyswarm.validation.constraints import parse_all
 from pyswarm.validation.log_drivers import problem as log_problem
@@ -230,6 +231,7 @@ def _cluster(spec: ClusterSpec) -> Problems:
     if spec.default_log_driver is not None and (text := log_problem(spec.default_log_driver)):
         yield FieldProblem(("default_log_driver",), text)
     yield from _pools(spec.default_address_pool)
+    yield from acme_problems(spec.acme)
 
 
 def _is_address(text: str) -> bool:

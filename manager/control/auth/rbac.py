@@ -59,6 +59,9 @@ NEEDS: Mapping[str, PersonRole] = {
     "SetPassword": "viewer",  # their own
     "SignOut": "viewer",
     "RenewSession": "viewer",
+    "Domains": "viewer",
+    "DomainCA": "viewer",
+    "RenewCertificate": "operator",
     "Create": "operator",
     "Update": "operator",
     "Remove": "operator",

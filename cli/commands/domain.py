@@ -1,0 +1,190 @@
+"""`pyswarm domain`: the services' domains, and the certificates for them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.lazy import LazyGroup
+from cli.output.table import Layout, formatted, row
+from cli.output.wrap import paragraph
+from cli.parsing.parameters import DURATION
+from pyswarm.clock import rfc3339
+from pyswarm.objects import Secret
+from pyswarm.status import domains as described
+
+if TYPE_CHECKING:
+    from pyswarm.api import Domain
+    from pyswarm.client import Client
+    from pyswarm.specs import AcmeSettings
+
+LAYOUT = Layout(
+    columns=("URL", "Service", "State", "Tasks", "Certificate", "Expires"),
+    others=("Host", "Path", "Stack", "TLS", "Issuer", "ExpiresAt", "Error", "Requests", "Errors"),
+    quiet="URL",
+)
+WAIT = 60.0
+"""Seconds for which a command waits for certificates and proxies. The cluster goes on afterwards."""
+_POLL = 0.2
+
+
+@click.group(cls=LazyGroup, entries={})
+def domain() -> None:
+    """Manage domains and their certificates."""
+
+
+@domain.command("ls")
+@format_option
+@quiet_option("Only display URLs.")
+@read_only
+async def list_domains(client: Client, format: str, quiet: bool) -> None:
+    """List domains, with their certificates and any problems."""
+    now, found = current_app().now(), await client.domains()
+    shown = [
+        row(
+            URL=each.url,
+            Host=each.host,
+            Path=each.path,
+            Service=each.service,
+            Stack=each.stack,
+            State=each.state.capitalize(),
+            Tasks=each.tasks,
+            TLS=each.tls,
+            Certificate=described.certificate(each),
+            Issuer=each.issuer,
+            Expires=described.expiry(each, now),
+            ExpiresAt=rfc3339(each.not_after) if each.not_after else "",
+            Error=described.problem(each),
+            Requests=each.requests,
+            Errors=each.errors,
+        )
+        for each in found
+    ]
+    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+    if not format and not quiet:
+        for each in filter(described.needs_attention, found):
+            _explain(each)
+
+
+def _explain(found: Domain) -> None:
+    warn(paragraph(f"{found.address}: {described.problem(found)}", rest="  "))
+    if remedy := described.remedy(found, current_app().now()):
+        warn(paragraph(remedy, "  > ", "    "))
+
+
+@domain.command()
+@connected
+async def ca(client: Client) -> None:
+    """Print the root certificate of the cluster CA.
+
+    It signs the names that no public CA does, such as *.localhost and *.internal. Pass it to `curl --cacert`, or add
+    it to a browser's trusted roots."""
+    click.echo(await client.domain_ca(), nl=False)
+
+
+@domain.command()
+@click.argument("host")
+@click.option("-d", "--detach", is_flag=True, help="Do not wait for the certificate.")
+@connected
+async def renew(client: Client, host: str, detach: bool) -> None:
+    """Get a new certificate for a domain now.
+
+    Certificates renew themselves. Use this to skip the wait after you have fixed the cause of a failed attempt. Let's
+    Encrypt issues at most five certificates a week for one name."""
+    host = host.lower()
+    await client.renew_certificate(host)
+    if detach:
+        return
+    found = (await _settled(client, lambda each: each.host == host and each.tls != "off", WAIT))[:1]
+    for each in found:
+        if each.attempt_failed or each.state == "pending":
+            _explain(each)
+            click.get_current_context().exit(1)
+        click.echo(
+            f"{host} has a new certificate, which expires {described.expiry(each, current_app().now())}"
+        )
+
+
+async def _settled(client: Client, chosen: Callable[[Domain], bool], seconds: float) -> Sequence[Domain]:
+    """Return the chosen domains once none is pending, or after `seconds`."""
+    end = asyncio.get_running_loop().time() + seconds
+    while True:
+        found = list(filter(chosen, await client.domains()))
+        if all(each.state != "pending" for each in found) or asyncio.get_running_loop().time() >= end:
+            return found
+        await asyncio.sleep(_POLL)
+
+
+async def show_addresses(client: Client, services: Collection[str], *, wait: bool) -> None:
+    """Print the URLs of the services with these names, if `wait` once they answer. A problem is only a warning: the
+    services run, and the cluster keeps trying."""
+    found = await _settled(client, lambda each: each.service in services, WAIT if wait else 0.0)
+    for each in found:
+        if described.needs_attention(each) or (wait and each.state == "pending"):
+            _explain(each)
+    if any(each.tls == "cluster" for each in found):
+        warn(
+            "The cluster CA signs names that are not public. `pyswarm domain ca` prints its root certificate."
+        )
+    for each in found:
+        click.echo(
+            f"{each.service} {'is' if each.state in ('ready', 'warning') else 'will be'} at {each.url}"
+        )
+
+
+@domain.command()
+@click.option("--directory", metavar="URL", help="The CA's ACME directory; \"\" is Let's Encrypt.")
+@click.option(
+    "--cacert",
+    metavar="FILE",
+    help="PEM file of the roots that vouch for the directory's HTTPS certificate; \"\" uses the system's.",
+)
+@click.option("--email", help="Contact address for the ACME account.")
+@click.option("--eab-key-id", metavar="ID", help="Key id for external account binding.")
+@click.option("--eab-secret", metavar="SECRET", help="Secret that holds the binding's HMAC key.")
+@click.option("--profile", help="The CA's certificate profile.")
+@click.option(
+    "--dns-command",
+    metavar="PATH",
+    help="Program on the managers for DNS-01 challenges. It is run as PATH present|cleanup NAME VALUE.",
+)
+@click.option("--dns-wait", type=DURATION, help="Time for a TXT record to reach all name servers.")
+@click.option(
+    "--dns-always/--no-dns-always", default=None, help="Use DNS-01 for all names, not only for wildcards."
+)
+@connected
+async def acme(client: Client, cacert: str | None, **given: Any) -> None:
+    """Show or change where certificates are ordered.
+
+    The default is Let's Encrypt, which needs no settings. A change of the directory replaces all ACME certificates."""
+    from cli.commands.trust import cluster_of
+
+    changes = {name: value for name, value in given.items() if value is not None}
+    if cacert is not None:
+        changes["roots"] = Path(cacert).read_text("utf-8-sig", "replace") if cacert else ""
+    if changes.get("eab_secret"):
+        changes["eab_secret"] = (await client.get(Secret, changes["eab_secret"])).spec.name
+    cluster = await cluster_of(client)
+    settings = replace(cluster.spec.acme, **changes)
+    if changes:
+        await client.update(cluster, replace(cluster.spec, acme=settings))
+    click.echo("\n".join(f"{name + ':':<13}{value}" for name, value in _settings(settings) if value))
+
+
+def _settings(settings: AcmeSettings) -> list[tuple[str, str]]:
+    used_for = "all names" if settings.dns_always else "wildcards"
+    return [
+        ("Directory", settings.directory or "Let's Encrypt"),
+        ("Roots", "from --cacert" if settings.roots else ""),
+        ("Email", settings.email),
+        ("Binding", settings.eab_key_id and f"{settings.eab_key_id}, with the secret {settings.eab_secret}"),
+        ("Profile", settings.profile),
+        ("DNS command", settings.dns_command and f"{settings.dns_command}, for {used_for}"),
+        ("DNS wait", f"{settings.dns_wait:g}s" if settings.dns_wait else ""),
+    ]

@@ -1,0 +1,120 @@
+"""Takes one order at an ACME CA from wherever it stands to its certificate.
+
+Each step is chosen from the order's status at the CA, and the order's URL and key are stored before they matter. A new
+leader therefore continues an order instead of placing another."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, ParamSpec, Protocol, TypeVar
+
+from manager.certificates import challenges
+from manager.certificates.challenges import Challenge, ChallengeKind
+from manager.certificates.schedule import AttemptFailed
+from pyswarm.objects import CertificateOrder, ProxyChallenge
+from pyswarm.specs import AcmeSettings
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.transport import pki
+
+if TYPE_CHECKING:
+    from manager.certificates.acme_client import AcmeClient, Order
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+PATIENCE = 600.0
+"""Seconds that the CA may take to validate, and again to sign."""
+POLL = (0.25, 10.0)
+"""The first and the longest pause between two looks at an order, in seconds."""
+OUTAGE_PAUSES = (1.0, 3.0)
+"""Seconds before a request about a placed order is repeated, so that a short outage does not waste the order."""
+
+
+class Progress(Protocol):
+    """What an order needs from the cluster."""
+
+    async def save(self, order: CertificateOrder) -> None:
+        """Store the order, whose key is not yet encrypted."""
+        ...
+
+    def until_served(self, tokens: Sequence[str]) -> Awaitable[None]: ...
+
+
+@dataclass(slots=True)
+class AcmeOrder:
+    client: AcmeClient
+    settings: AcmeSettings
+    progress: Progress
+    host: str
+    kind: ChallengeKind
+    order: CertificateOrder
+
+    async def complete(self, replaces: str) -> bytes:
+        """Return the chain and the key in PEM. `replaces` is the chain that is being renewed. Raises AttemptFailed."""
+        if not self.order.url:
+            url = await asyncio.to_thread(self.client.place, self.host, replaces)
+            await self._save(replace(self.order, url=url, key=pki.new_key()))
+        state = await _ask(self.client.order, self.order.url)
+        if state.status == "pending":
+            state = await self._validate(state)
+        if state.status == "ready":
+            await _ask(self._finalize, state)
+        state = await self._until_not("ready", "processing")
+        if state.status != "valid":
+            await _ask(
+                self.client.challenges, state, self.kind
+            )  # raises a challenge's error, which says more
+            raise AttemptFailed(reason(Code.CA_REFUSED, detail=state.error or f"the order is {state.status}"))
+        return await _ask(self.client.download, state) + b"\n" + self.order.key
+
+    def _finalize(self, state: Order) -> None:
+        if self.client.order(self.order.url).status == "ready":  # a repeated request may find it done
+            self.client.finalize(state, self.host, self.order.key)
+
+    async def _save(self, order: CertificateOrder) -> None:
+        self.order = order
+        await self.progress.save(order)
+
+    async def _validate(self, state: Order) -> Order:
+        needed = await _ask(self.client.challenges, state, self.kind)
+        async with AsyncExitStack() as stack:
+            if self.kind == "dns-01":
+                values = [each.answer for each in needed]
+                await stack.enter_async_context(challenges.published(self.settings, self.host, values))
+            elif needed:
+                await self._serve(needed)
+            for each in needed:
+                await _ask(self.client.ask_to_validate, each)
+            return await self._until_not("pending")
+
+    async def _serve(self, needed: Sequence[Challenge]) -> None:
+        served = tuple(ProxyChallenge(token=each.token, answer=each.answer) for each in needed)
+        await self._save(replace(self.order, challenges=served))
+        await self.progress.until_served([each.token for each in needed])
+
+    async def _until_not(self, *statuses: str) -> Order:
+        pause, waited = POLL[0], 0.0
+        while (state := await _ask(self.client.order, self.order.url)).status in statuses:
+            if waited >= PATIENCE:
+                detail = f"the order is still {state.status} after {PATIENCE:.0f} s"
+                raise AttemptFailed(reason(Code.CA_REFUSED, detail=detail))
+            wait = min(max(pause, self.client.retry_after), PATIENCE)
+            await asyncio.sleep(wait)
+            pause, waited = min(pause * 2, POLL[1]), waited + wait
+        return state
+
+
+async def _ask(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    """Make a request that is safe to repeat."""
+    for pause in OUTAGE_PAUSES:
+        try:
+            return await asyncio.to_thread(request, *args, **kwargs)
+        except AttemptFailed as failure:
+            if failure.reason.code != Code.CA_UNREACHABLE or failure.wait > pause:
+                raise
+        await asyncio.sleep(pause)
+    return await asyncio.to_thread(request, *args, **kwargs)

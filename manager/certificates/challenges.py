@@ -1,0 +1,156 @@
+"""Proves control of a name to an ACME CA: through the nodes' proxies (HTTP-01), or the user's command (DNS-01)."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import signal
+import socket
+from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from typing import Literal
+
+from manager.certificates.schedule import AttemptFailed
+from manager.controller import Controller
+from manager.dispatcher.members import serves_ingress
+from manager.state import View
+from pyswarm.concurrency import within
+from pyswarm.objects import ProxyReport, Reason
+from pyswarm.specs import AcmeSettings
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+log = logging.getLogger(__name__)
+
+ChallengeKind = Literal["http-01", "dns-01"]
+PROXY_WAIT = 20.0
+"""Seconds to wait for all proxies to answer a challenge. After that, one is enough."""
+DNS_COMMAND_TIMEOUT = 300.0
+_POLL = 0.1
+_LONGEST_TEXT = 300
+
+
+@dataclass(frozen=True, slots=True)
+class Challenge:
+    url: str
+    token: str
+    answer: str
+    """The body of the HTTP response, or the value of the TXT record."""
+
+
+def one_line(text: str) -> str:
+    """Return another program's text as one short line without control characters."""
+    return " ".join("".join(c if c.isprintable() else " " for c in text).split())[:_LONGEST_TEXT]
+
+
+def kind_for(host: str, settings: AcmeSettings) -> ChallengeKind:
+    """Return how control of the host is proved. Raises AttemptFailed for a wildcard without a DNS command."""
+    wildcard = host.startswith("*.")
+    if wildcard and not settings.dns_command:
+        raise AttemptFailed(reason(Code.WILDCARD_NEEDS_DNS))
+    return "dns-01" if wildcard or (settings.dns_always and settings.dns_command) else "http-01"
+
+
+# ---------------------------------------------------------------------------------------------- HTTP-01
+
+
+async def until_served(
+    controller: Controller, reports: Mapping[str, ProxyReport], tokens: Collection[str]
+) -> None:
+    """Wait until every working proxy answers the challenges, since the CA may ask any node. Raises AttemptFailed if
+    none does."""
+
+    def serves(node_id: str) -> bool:
+        return node_id in reports and set(tokens) <= set(reports[node_id].challenges)
+
+    def settled(view: View) -> bool:
+        nodes = [node.id for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]
+        return bool(nodes) and all(serves(id) or (id in reports and reports[id].problems) for id in nodes)
+
+    async def poll() -> None:
+        while not await controller.read(settled):  # noqa: ASYNC110 - reports are not commits, so nothing signals them
+            await asyncio.sleep(_POLL)
+
+    await within(PROXY_WAIT, poll())
+    if not any(map(serves, reports)):
+        problem = next((each for report in reports.values() for each in report.problems), None)
+        raise AttemptFailed(reason(Code.CHALLENGE_NOT_SERVED, problem))
+
+
+async def resolve(host: str) -> list[str]:
+    """Return the host's addresses as this manager sees them; [] if it has none."""
+    try:
+        found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except OSError:
+        return []
+    return sorted({str(each[4][0]) for each in found})
+
+
+def dns_problem(view: View, host: str, addresses: Sequence[str]) -> Reason | None:
+    """Return why the host's addresses may keep the CA from the nodes. An address that is not a node's is only a hint,
+    because NAT or a load balancer may forward it."""
+    if not addresses:
+        return reason(Code.DOMAIN_NOT_RESOLVED, host=host)
+    own = {address for node in view.nodes() for address in (node.status.addr, node.data_path_addr)}
+    foreign = [address for address in addresses if address not in own]
+    return reason(Code.DOMAIN_RESOLVES_ELSEWHERE, host=host, address=", ".join(foreign)) if foreign else None
+
+
+# ---------------------------------------------------------------------------------------------- DNS-01
+
+
+@asynccontextmanager
+async def published(settings: AcmeSettings, host: str, values: Sequence[str]) -> AsyncGenerator[None]:
+    """Keep the host's TXT records published while the block runs. If the block is cancelled they stay, because the next
+    leader may be continuing the order."""
+    name = f"_acme-challenge.{host.removeprefix('*.')}."
+
+    async def clean_up() -> None:
+        for value in values:
+            try:
+                await _run(settings.dns_command, "cleanup", name, value)
+            except AttemptFailed as failure:
+                log.warning("the TXT record %s was not removed: %s", name, failure)
+
+    try:
+        for value in values:
+            await _run(settings.dns_command, "present", name, value)
+        await asyncio.sleep(settings.dns_wait)
+        yield
+    except Exception:
+        await clean_up()
+        raise
+    await clean_up()
+
+
+async def _run(command: str, *arguments: str) -> None:
+    def failure(detail: str) -> AttemptFailed:
+        return AttemptFailed(reason(Code.DNS_COMMAND_FAILED, command=command, detail=one_line(detail)))
+
+    pipes = asyncio.subprocess
+    try:
+        process = await asyncio.create_subprocess_exec(
+            command,
+            *arguments,
+            stdin=pipes.DEVNULL,
+            stdout=pipes.DEVNULL,
+            stderr=pipes.PIPE,
+            start_new_session=True,
+        )
+    except OSError as error:
+        raise failure(error.strerror or str(error)) from None
+    try:
+        async with asyncio.timeout(DNS_COMMAND_TIMEOUT):
+            _, output = await process.communicate()
+    except TimeoutError:
+        raise failure(f"it did not finish in {DNS_COMMAND_TIMEOUT:.0f} s") from None
+    finally:
+        if process.returncode is None:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            await process.wait()
+    if process.returncode:
+        last = output.decode(errors="replace").strip().splitlines()[-1:]
+        raise failure(": ".join((f"exit code {process.returncode}", *last)))

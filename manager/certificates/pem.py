@@ -1,0 +1,121 @@
+"""X.509 for domains: checks a chain and its key, and signs with the cluster CA.
+
+The cluster CA is separate from the nodes' CA, so that trusting it in a browser admits no node, and a domain's key opens
+nothing in the cluster."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime
+
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from manager.certificates.schedule import DAY, HOUR, Issued
+from manager.planner import Transaction
+from pyswarm.clock import rfc3339
+from pyswarm.errors import Invalid
+from pyswarm.objects import Issuer
+from pyswarm.transport import pki
+
+CLUSTER_CA = "cluster"
+"""The id of the cluster CA's `Issuer`."""
+LIFETIME = 90 * DAY
+"""Seconds for which a certificate from the cluster CA is valid."""
+_PEM = serialization.Encoding.PEM
+_BLOCK = re.compile(rb"-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", re.DOTALL)
+_LEAST_RSA_BITS = 2048
+
+
+def cluster_ca(tx: Transaction, seal: Callable[[bytes], bytes]) -> Issuer:
+    """Return the cluster CA, which is created on first use."""
+    found = tx.view.get(Issuer, CLUSTER_CA)
+    if found is None:
+        cluster = tx.view.cluster
+        root = pki.create_root(tx.now, f"pyswarm cluster CA {cluster.id[:12] if cluster else ''}".strip())
+        found = Issuer(id=CLUSTER_CA, key=seal(root.key), root=root.cert.decode())
+        tx.put(found)
+    return found
+
+
+def sign(root: pki.KeyPair, host: str, now: float) -> Issued:
+    """Return a server certificate for the host, with a new key."""
+    authority, signer = pki.load_certificates(root.cert)[0], _private_key(root.key)
+    assert isinstance(signer, ec.EllipticCurvePrivateKey), "`cluster_ca` created it"
+    key = ec.generate_private_key(ec.SECP256R1())
+    leaf = (
+        x509.CertificateBuilder()
+        .subject_name(x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "pyswarm")]))
+        .issuer_name(authority.subject)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(datetime.fromtimestamp(int(now - HOUR), UTC))  # for clients whose clock is behind
+        .not_valid_after(datetime.fromtimestamp(int(now + LIFETIME), UTC))
+        .add_extension(x509.SubjectAlternativeName([x509.DNSName(host)]), critical=False)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+        .add_extension(
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False
+        )
+        .sign(signer, hashes.SHA256())
+    )
+    return _issued([leaf], key)
+
+
+def checked(text: bytes, host: str, now: float) -> Issued:
+    """Read a key and its certificate chain from PEM text, in any order. Raises Invalid unless they can serve the host
+    now. The result is encoded anew, so comments and line endings do not reach the proxy."""
+    blocks = [(match[1], match[0]) for match in _BLOCK.finditer(text)]
+    chain = [pki.load_certificates(block)[0] for label, block in blocks if label == b"CERTIFICATE"]
+    keys = [block for label, block in blocks if label.endswith(b"PRIVATE KEY")]
+    if not chain:
+        raise Invalid("there is no certificate in PEM form")
+    if not keys:
+        raise Invalid("there is no private key in PEM form")
+    key = _private_key(keys[0])
+    if isinstance(key, rsa.RSAPrivateKey) and key.key_size < _LEAST_RSA_BITS:
+        raise Invalid(f"the RSA key has {key.key_size} bits, and TLS needs at least {_LEAST_RSA_BITS}")
+    leaf = next((each for each in chain if each.public_key() == key.public_key()), None)
+    if leaf is None:
+        raise Invalid("the private key does not belong to the certificate")
+    names = _names(leaf)
+    if host not in names and f"*.{host.partition('.')[2]}" not in names:
+        raise Invalid(f"the certificate is for {', '.join(names) or 'no DNS name'}, not for {host}")
+    if leaf.not_valid_after_utc.timestamp() <= now:
+        raise Invalid(f"the certificate expired at {rfc3339(leaf.not_valid_after_utc.timestamp())}")
+    return _issued([leaf, *(each for each in chain if each != leaf)], key)
+
+
+def _private_key(pem: bytes) -> PrivateKeyTypes:
+    try:
+        return serialization.load_pem_private_key(pem, password=None)
+    except TypeError:
+        raise Invalid("the private key has a passphrase: remove it with `openssl pkey`") from None
+    except (ValueError, UnsupportedAlgorithm):
+        raise Invalid("the private key is damaged, or of an unknown type") from None
+
+
+def _names(leaf: x509.Certificate) -> list[str]:
+    try:
+        found = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return []
+    return [name.lower() for name in found.get_values_for_type(x509.DNSName)]
+
+
+def _issued(chain: list[x509.Certificate], key: PrivateKeyTypes) -> Issued:
+    leaf = chain[0]
+    parts = (NameOID.ORGANIZATION_NAME, NameOID.COMMON_NAME)
+    names = [str(each.value) for oid in parts for each in leaf.issuer.get_attributes_for_oid(oid)]
+    return Issued(
+        chain=b"".join(each.public_bytes(_PEM) for each in chain).decode(),
+        key=key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
+        issuer="".join(filter(str.isprintable, next(iter(names), ""))),
+        not_before=leaf.not_valid_before_utc.timestamp(),
+        not_after=leaf.not_valid_after_utc.timestamp(),
+    )

@@ -1,0 +1,109 @@
+"""Keeps one certificate record per HTTPS host, and opens an order in it when a certificate is due. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+
+from manager.certificates import schedule, sources
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import Certificate, CertificateOrder, CertificateSource, Cluster, Secret, Service
+from pyswarm.specs import Route
+
+_KEY: Key = ("certificates", "")
+"""All hosts are planned together, because they share the CA's limits."""
+AT_ONCE = 4
+"""The most ACME orders that are open at a time."""
+PACE_ORDERS, PACE_PERIOD = 250, 3 * schedule.HOUR
+"""The most hosts that are ordered from Let's Encrypt in a period. It allows 300 orders, and retries need some."""
+
+
+class CertificateReconciler:
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        match change.obj:
+            case Service():
+                before, after = change.of(Service)
+                affected = _routes(before) != _routes(after)
+            case Certificate():
+                affected = True
+            case Secret() | Cluster():
+                affected = next(view.all(Certificate), None) is not None
+            case _:
+                affected = False
+        return (_KEY,) if affected else ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return (_KEY,)
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan, wanted = Plan(), sources.wanted(view)
+        inputs = {source: sources.inputs(view, source) for source in set(wanted.values())}
+        records = {
+            host: _in_use(view.get(Certificate, host) or Certificate(id=host), source, inputs[source])
+            for host, source in wanted.items()
+        }
+        for record in [each for each in view.all(Certificate) if each.id not in wanted]:
+            if _worth_keeping(record, now):
+                records[record.id] = replace(record, unused=True, order=None)
+                plan.wake_at(_KEY, _kept_until(record))
+            else:
+                plan.delete(record)
+        records |= _open_orders(records, plan, now)
+        for host, record in sorted(records.items()):
+            if record != view.get(Certificate, host):
+                plan.put(record)
+        return plan
+
+
+def _routes(service: Service | None) -> tuple[Route, ...]:
+    return service.spec.domains if service is not None and not service.pending_delete else ()
+
+
+def _in_use(record: Certificate, source: CertificateSource, inputs: str) -> Certificate:
+    """Return the record of a host that a route needs. Changed inputs end the current attempt and its back-off."""
+    if record.inputs == inputs:
+        return replace(record, unused=False) if record.unused else record
+    return replace(
+        record,
+        source=source,
+        inputs=inputs,
+        unused=False,
+        renew_at=0.0 if source.kind == "secret" else record.renew_at,
+        order=None,
+        failures=0,
+        retry_at=0.0,
+        reason=None,
+    )
+
+
+def _worth_keeping(record: Certificate, now: float) -> bool:
+    """A CA limits how often a name is ordered, so its certificate and its back-off outlive the routes."""
+    return record.source.kind == "acme" and _kept_until(record) > now
+
+
+def _kept_until(record: Certificate) -> float:
+    return max(record.not_after, record.retry_at if record.failures else 0.0)
+
+
+def _open_orders(records: Mapping[str, Certificate], plan: Plan, now: float) -> dict[str, Certificate]:
+    """Return the records that get an order now, and set the timer for the others. Those that expire first go first."""
+    from_acme = [each for each in records.values() if each.source.kind == "acme"]
+    running = sum(each.order is not None for each in from_acme)
+    recent = [each.ordered_at for each in from_acme if each.ordered_at + PACE_PERIOD > now]
+    opened: dict[str, Certificate] = {}
+    for record in sorted(records.values(), key=lambda each: (not each.chain, each.not_after, each.id)):
+        due = schedule.due_at(record)
+        if due is None:
+            continue
+        if due > now:
+            plan.wake_at(_KEY, due)
+            continue
+        if record.source.kind == "acme":
+            if running >= AT_ONCE:
+                continue  # the end of an order is a change, which plans again
+            if record.source.directory == sources.LETS_ENCRYPT and len(recent) + running >= PACE_ORDERS:
+                plan.wake_at(_KEY, min(recent, default=now) + PACE_PERIOD)
+                continue
+            running += 1
+        opened[record.id] = replace(record, order=CertificateOrder(started_at=now))
+    return opened

@@ -1,0 +1,106 @@
+"""When a certificate is renewed, and when a failed attempt is repeated. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from pyswarm.objects import Certificate, Reason
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import started
+
+MINUTE, HOUR, DAY = 60.0, 3600.0, 86_400.0
+BACKOFF = (MINUTE, 10 * MINUTE, 100 * MINUTE, DAY)
+"""Seconds after consecutive failures at the CA. Let's Encrypt recommends these, and allows five failures an hour."""
+CLOSEST_RETRIES = 15 * MINUTE
+"""The back-off shrinks as the current certificate nears its end, but not below this."""
+QUICK_RETRY = (5.0, 5 * MINUTE)
+"""The shortest and the longest wait after a failure that counts against none of the CA's limits."""
+_COUNTED = frozenset({Code.CA_REFUSED, Code.CA_RATE_LIMITED, Code.CHALLENGE_FAILED, Code.ERROR})
+ASK_EVERY = 12 * HOUR
+"""Seconds between requests for the CA's renewal information."""
+
+
+class AttemptFailed(Exception):
+    """No certificate was obtained. `wait` is the number of seconds that the CA asked for before the next request."""
+
+    def __init__(self, reason: Reason, wait: float = 0.0) -> None:
+        super().__init__(reason.text)
+        self.reason = reason
+        self.wait = wait
+
+
+@dataclass(frozen=True, slots=True)
+class Issued:
+    """A checked certificate chain and its key, both in PEM."""
+
+    chain: str
+    key: bytes
+    issuer: str
+    not_before: float
+    not_after: float
+
+
+def due_at(certificate: Certificate) -> float | None:
+    """Return when the next attempt may start; None if there is nothing to do."""
+    if certificate.unused or certificate.order is not None:
+        return None
+    if certificate.issued_by != certificate.source or not certificate.renew_at:
+        return certificate.retry_at
+    return None if certificate.source.kind == "secret" else max(certificate.renew_at, certificate.retry_at)
+
+
+def renewal_time(not_before: float, not_after: float) -> float:
+    """Return the time at which a third of the lifetime is left, or half of one under ten days."""
+    life = not_after - not_before
+    return not_after - life / (3 if life >= 10 * DAY else 2)
+
+
+def issued(certificate: Certificate, new: Issued, sealed_key: bytes, now: float) -> Certificate:
+    """Return the record with a new certificate. One that a CA backdated by most of its life is still kept for a while,
+    so that orders cannot follow each other without a pause."""
+    renew_at = max(renewal_time(new.not_before, new.not_after), now + (new.not_after - now) / 3)
+    return replace(
+        certificate,
+        issued_by=certificate.source,
+        chain=new.chain,
+        key=sealed_key,
+        issuer=new.issuer,
+        not_before=new.not_before,
+        not_after=new.not_after,
+        renew_at=renew_at,
+        ask_at=now + ASK_EVERY if certificate.source.kind == "acme" else 0.0,
+        order=None,
+        failures=0,
+        retry_at=0.0,
+        reason=None,
+    )
+
+
+def failed(certificate: Certificate, failure: AttemptFailed, now: float) -> Certificate:
+    """Return the record after a failed attempt. The current certificate, if any, stays in use."""
+    reason = started(failure.reason, certificate.reason, now)
+    assert reason is not None
+    failures = certificate.failures
+    if reason.code in _COUNTED:
+        wait = BACKOFF[min(failures, len(BACKOFF) - 1)]
+        failures += 1
+        if certificate.not_after > now:
+            wait = min(wait, max((certificate.not_after - now) / 4, CLOSEST_RETRIES))
+    else:  # waiting for as long as it has been failing doubles the wait each time
+        wait = min(max(now - reason.since, QUICK_RETRY[0]), QUICK_RETRY[1])
+    retry_at = now + max(wait, failure.wait)
+    return replace(certificate, order=None, failures=failures, retry_at=retry_at, reason=reason)
+
+
+def advised(certificate: Certificate, renew_at: float | None, now: float) -> Certificate:
+    """Return the record with the renewal time that the CA suggests (RFC 9773), if it suggests one. The CA can bring a
+    renewal forward, as before a revocation, but not put it off beyond the last sixth of the lifetime."""
+    if renew_at is not None and certificate.renew_at:
+        latest = certificate.not_after - (certificate.not_after - certificate.not_before) / 6
+        certificate = replace(certificate, renew_at=min(renew_at, latest))
+    return replace(certificate, ask_at=now + ASK_EVERY)
+
+
+def renewing_now(certificate: Certificate) -> Certificate:
+    """Return the record after a user has asked for a new certificate at once."""
+    return replace(certificate, renew_at=0.0, retry_at=0.0, failures=0, reason=None)

@@ -1,0 +1,222 @@
+"""Carries out the orders that the reconciler has opened, while this manager is the leader."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from manager.certificates import challenges, pem, schedule
+from manager.certificates.acme_order import AcmeOrder
+from manager.certificates.schedule import AttemptFailed, Issued
+from manager.certificates.sources import LETS_ENCRYPT
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import Changed, View
+from pyswarm.clock import Clock, rfc3339
+from pyswarm.concurrency import within
+from pyswarm.errors import Conflict, Invalid, Unavailable
+from pyswarm.objects import Certificate, CertificateOrder, Issuer, ProxyReport, Reason, Secret
+from pyswarm.specs import AcmeSettings
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.transport import pki
+
+if TYPE_CHECKING:
+    from manager.certificates.acme_client import AcmeClient
+
+log = logging.getLogger(__name__)
+
+STORE_PAUSE = 1.0
+"""Seconds before a job starts again after the store has failed."""
+_Job = tuple[str, str, float]
+"""A host, its inputs, and the start of its order (0 for a request for renewal information)."""
+
+
+def _job(record: Certificate) -> _Job:
+    return record.id, record.inputs, record.order.started_at if record.order is not None else 0.0
+
+
+@dataclass(eq=False)
+class CertificateWorker:
+    controller: Controller
+    clock: Clock
+    reports: Mapping[str, ProxyReport]
+    """The latest report of each node's proxy, which the dispatcher keeps current."""
+    seal: Callable[[bytes], bytes]
+    unseal: Callable[[bytes], bytes]
+    resolve: Callable[[str], Awaitable[list[str]]] = challenges.resolve
+    _news: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _account: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+    """Keeps concurrent orders from creating the same account twice."""
+    _advice: asyncio.Lock = field(init=False, default_factory=asyncio.Lock)
+
+    async def run(self) -> None:
+        self.controller.observe(self._observe)
+        running: dict[_Job, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as group:
+            while True:
+                self._news.clear()
+                used = await self.controller.read(
+                    lambda view: [c for c in view.all(Certificate) if not c.unused]
+                )
+                now = self.clock.now()
+                due = {_job(each): each for each in used if each.order is not None or 0 < each.ask_at <= now}
+                for job in [job for job, task in running.items() if task.done() or job not in due]:
+                    running.pop(job).cancel()
+                for job in due.keys() - running.keys():
+                    running[job] = group.create_task(self._work(due[job]))
+                    running[job].add_done_callback(lambda _: self._news.set())
+                waits = [each.ask_at - now for each in used if each.ask_at > now]
+                await within(min(waits, default=None), self._news.wait())
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(isinstance(change.obj, Certificate) for change in changes):
+            self._news.set()
+
+    async def _work(self, record: Certificate) -> None:
+        try:
+            await (self._attempt(record) if record.order is not None else self._ask_for_renewal_time(record))
+        except (Unavailable, Conflict) as error:
+            log.warning("the certificate of %s was not stored: %s", record.id, error)
+            await asyncio.sleep(STORE_PAUSE)
+
+    async def update(self, record: Certificate, change: Callable[[Certificate, float], Certificate]) -> None:
+        """Apply `change` to the stored record and the time, unless the record has moved on to another job."""
+
+        def write(tx: Transaction) -> None:
+            current = tx.view.get(Certificate, record.id)
+            if current is not None and _job(current) == _job(record):
+                tx.put(change(current, tx.now))
+
+        await self.controller.submit(write)
+
+    async def _attempt(self, record: Certificate) -> None:
+        obtain = {"acme": self._from_acme, "cluster": self._from_cluster_ca, "secret": self._from_secrets}
+        try:
+            new = await obtain[record.source.kind](record)
+        except (Unavailable, Conflict):
+            raise
+        except AttemptFailed as error:
+            failure = error
+        except Exception as error:  # no response of a CA may end this manager's leadership
+            log.exception("ordering a certificate for %s failed unexpectedly", record.id)
+            failure = AttemptFailed(reason(Code.ERROR, detail=challenges.one_line(repr(error))))
+        else:
+            log.info("%s has a certificate from %s until %s", record.id, new.issuer, rfc3339(new.not_after))
+            await self.update(
+                record, lambda stored, now: schedule.issued(stored, new, self.seal(new.key), now)
+            )
+            return
+        log.warning("no certificate for %s: %s", record.id, failure)
+        await self.update(record, lambda stored, now: schedule.failed(stored, failure, now))
+
+    async def _from_cluster_ca(self, record: Certificate) -> Issued:
+        issuer = await self.controller.read(lambda view: view.get(Issuer, pem.CLUSTER_CA))
+        issuer = issuer or await self.controller.submit(lambda tx: pem.cluster_ca(tx, self.seal))
+        root = pki.KeyPair(issuer.root.encode(), self.unseal(issuer.key))
+        return await asyncio.to_thread(pem.sign, root, record.id, self.clock.now())
+
+    async def _from_secrets(self, record: Certificate) -> Issued:
+        names = record.source.secrets
+        text = b"\n".join([await self._secret(name) for name in names])
+        try:
+            return await asyncio.to_thread(pem.checked, text, record.id, self.clock.now())
+        except Invalid as error:
+            raise AttemptFailed(
+                reason(Code.CERTIFICATE_UNUSABLE, secret=" and ".join(names), detail=error)
+            ) from None
+
+    async def _secret(self, name: str) -> bytes:
+        secret = await self.controller.read(lambda view: view.by_name(Secret, name))
+        if secret is None:
+            raise AttemptFailed(reason(Code.SECRET_MISSING, secret=name))
+        return self.unseal(secret.spec.data)
+
+    # ------------------------------------------------------------------------------ ACME
+
+    async def _from_acme(self, record: Certificate) -> Issued:
+        assert record.order is not None
+        host, settings = record.id, await self.controller.read(_settings)
+        kind = challenges.kind_for(host, settings)
+        # A public CA sees the same DNS as this manager, so a name without an address would only use up its limits
+        if kind == "http-01" and record.source.directory == LETS_ENCRYPT and not await self.resolve(host):
+            raise AttemptFailed(reason(Code.DOMAIN_NOT_RESOLVED, host=host))
+        eab_key = await self._secret(settings.eab_secret) if settings.eab_secret else b""
+        stored = replace(record.order, key=self.unseal(record.order.key) if record.order.key else b"")
+        try:
+            async with self._client(record, settings) as client:
+                async with self._account:
+                    await asyncio.to_thread(client.log_in, eab_key.decode("utf-8-sig", "replace").strip())
+                order = AcmeOrder(client, settings, _StoredProgress(self, record), host, kind, stored)
+                text = await order.complete(record.chain if record.issued_by == record.source else "")
+        except AttemptFailed as failure:
+            if failure.reason.code == Code.CHALLENGE_FAILED and kind == "http-01":
+                raise AttemptFailed(await self._with_dns_hint(host, failure.reason)) from None
+            raise
+        try:
+            return await asyncio.to_thread(pem.checked, text, host, self.clock.now())
+        except Invalid as error:
+            raise AttemptFailed(reason(Code.CA_REFUSED, detail=f"in its response, {error}")) from None
+
+    async def _with_dns_hint(self, host: str, failure: Reason) -> Reason:
+        addresses = await self.resolve(host)
+        hint = await self.controller.read(lambda view: challenges.dns_problem(view, host, addresses))
+        return reason(Code.CHALLENGE_FAILED, hint, **{each.name: each.value for each in failure.arguments})
+
+    async def _ask_for_renewal_time(self, record: Certificate) -> None:
+        suggested = None
+        if record.issued_by == record.source:
+            async with self._advice, self._client(record, await self.controller.read(_settings)) as client:
+                try:
+                    suggested = await asyncio.to_thread(client.renewal_time, record.chain)
+                except Exception as error:  # the information is optional
+                    log.info("no renewal information for %s: %s", record.id, error)
+        await self.update(record, lambda stored, now: schedule.advised(stored, suggested, now))
+
+    @asynccontextmanager
+    async def _client(self, record: Certificate, settings: AcmeSettings) -> AsyncGenerator[AcmeClient]:
+        """Yield a client with the account's key, which is stored before the CA sees it."""
+        directory = record.source.directory
+        id = hashlib.sha256(f"{directory} {settings.eab_key_id} {settings.email}".encode()).hexdigest()[:25]
+
+        def account(tx: Transaction) -> Issuer:
+            found = tx.view.get(Issuer, id)
+            if found is None:
+                tx.put(found := Issuer(id=id, key=self.seal(pki.new_key())))
+            return found
+
+        def connect(key: bytes) -> AcmeClient:
+            from manager.certificates.acme_client import AcmeClient
+
+            return AcmeClient(directory, settings, key)
+
+        key = self.unseal((await self.controller.submit(account)).key)
+        with closing(await asyncio.to_thread(connect, key)) as client:
+            yield client
+
+
+def _settings(view: View) -> AcmeSettings:
+    return view.settings.acme
+
+
+@dataclass(frozen=True, slots=True)
+class _StoredProgress:
+    """Implements `acme_order.Progress` on a certificate's record."""
+
+    worker: CertificateWorker
+    record: Certificate
+
+    async def save(self, order: CertificateOrder) -> None:
+        sealed = replace(order, key=self.worker.seal(order.key))
+        await self.worker.update(
+            self.record, lambda stored, now: replace(stored, order=sealed, ordered_at=now)
+        )
+
+    def until_served(self, tokens: Sequence[str]) -> Awaitable[None]:
+        return challenges.until_served(self.worker.controller, self.worker.reports, tokens)

@@ -1,0 +1,57 @@
+"""The Control service's methods for domains and their certificates."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from manager.certificates import pem, schedule, sources, status
+from manager.control.auth.rbac import access_of
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import DomainCAResponse, DomainsResponse, Empty, RenewCertificateRequest
+from pyswarm.clock import Clock
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.objects import Certificate, ProxyReport
+from pyswarm.transport.rpc import Peer
+
+
+@dataclass(frozen=True, slots=True)
+class DomainService:
+    controller: Controller
+    clock: Clock
+    reports: Mapping[str, ProxyReport]
+    seal: Callable[[bytes], bytes]
+
+    async def domains(self, request: Empty, peer: Peer) -> DomainsResponse:
+        def read(view: View) -> DomainsResponse:
+            now = self.clock.now()
+            return DomainsResponse(
+                domains=status.domains(view, self.reports, now, access_of(view, peer, now).sees)
+            )
+
+        return await self.controller.read_latest(read)
+
+    async def domain_ca(self, request: Empty, peer: Peer) -> DomainCAResponse:
+        """Return the cluster CA's root. Asking creates it, so that it can be trusted before the first deploy."""
+        issuer = await self.controller.submit(lambda tx: pem.cluster_ca(tx, self.seal))
+        return DomainCAResponse(root=issuer.root)
+
+    async def renew_certificate(self, request: RenewCertificateRequest, peer: Peer) -> Empty:
+        """Order a host's certificate now. The caller must be an operator of a service with that host."""
+
+        def renew(tx: Transaction) -> None:
+            access = access_of(tx.view, peer, tx.now)
+            seen = {route.host: service for service, route in sources.routes(tx.view) if access.sees(service)}
+            if request.host not in seen:
+                raise NotFound(f"no such domain: {request.host}{did_you_mean(request.host, seen)}")
+            access.judge_owner(seen[request.host])
+            record = tx.view.get(Certificate, request.host)
+            if record is None or record.unused:
+                raise Invalid(f"{request.host} has no certificate, because its routes have `tls: off`")
+            tx.put(schedule.renewing_now(record))
+
+        await self.controller.submit(renew)
+        return Empty()

@@ -1,0 +1,43 @@
+"""Describes a domain and its certificate, for `domain ls`, `why`, `doctor` and the web UI."""
+
+from __future__ import annotations
+
+from pyswarm.api import Domain
+from pyswarm.docker import human
+from pyswarm.status.wording import advice
+
+
+def needs_attention(domain: Domain) -> bool:
+    return domain.state in ("warning", "failed")
+
+
+def certificate(domain: Domain) -> str:
+    """Return where the domain's certificate comes from, in a few words."""
+    if domain.tls == "acme":
+        return domain.issuer or "ACME"
+    return {"cluster": "cluster CA", "secret": "secret", "off": "none"}[domain.tls]
+
+
+def expiry(domain: Domain, now: float) -> str:
+    """Return when its certificate expires, such as `in 89 days`; "" if it has none."""
+    return _relative(domain.not_after, now) if domain.not_after else ""
+
+
+def problem(domain: Domain) -> str:
+    """Return why it is not ready; "" if it is."""
+    return "; ".join(each.text for each in domain.reasons)
+
+
+def remedy(domain: Domain, now: float) -> str:
+    """Return what to do about a domain that needs attention, and when the cluster tries again by itself."""
+    said = [advice(*domain.reasons, name=domain.host)]
+    if domain.tls == "acme" and domain.attempt_failed and domain.renew_at > now:
+        when = _relative(domain.renew_at, now)
+        said.append(f"The next attempt is {when}; `pyswarm domain renew {domain.host}` starts it now.")
+    return " ".join(filter(None, said))
+
+
+def _relative(moment: float, now: float) -> str:
+    days = abs(moment - now) / 86_400
+    span = f"{days:.0f} days" if days >= 2 else human.duration(abs(moment - now)).lower()
+    return f"in {span}" if moment > now else f"{span} ago"

@@ -1,0 +1,42 @@
+"""Validates the cluster's ACME settings."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from pyswarm.errors import FieldProblem, Invalid
+from pyswarm.specs import AcmeSettings
+
+LONGEST_DNS_WAIT = 3600.0
+
+
+def acme_problems(settings: AcmeSettings) -> Iterator[FieldProblem]:
+    def problem(name: str, text: str) -> FieldProblem:
+        return FieldProblem(("acme", name), text)
+
+    if settings.directory and not re.fullmatch(r"https://[^\s/@]+(/\S*)?", settings.directory):
+        yield problem("directory", f"{settings.directory!r} is not an https:// URL")
+    if settings.email and not re.fullmatch(r"[^\s@,?]+@[^\s@,?]+", settings.email):
+        yield problem("email", f"{settings.email!r} is not an email address")
+    if settings.roots and not _has_certificates(settings.roots):
+        yield problem("roots", "there is no certificate in PEM form")
+    if bool(settings.eab_key_id) != bool(settings.eab_secret):
+        yield problem("eab_key_id", "external account binding needs both --eab-key-id and --eab-secret")
+    if settings.dns_command and (not settings.dns_command.startswith("/") or "\0" in settings.dns_command):
+        yield problem("dns_command", "must be the absolute path of a program on the managers")
+    if settings.dns_always and not settings.dns_command:
+        yield problem("dns_always", "DNS-01 challenges need --dns-command")
+    if not 0 <= settings.dns_wait <= LONGEST_DNS_WAIT:
+        yield problem("dns_wait", "must be at most 1h")
+
+
+def _has_certificates(text: str) -> bool:
+    from pyswarm.transport.pki import (
+        load_certificates,  # every command imports this module, and few need X.509
+    )
+
+    try:
+        return bool(load_certificates(text))
+    except Invalid:
+        return False

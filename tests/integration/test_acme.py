@@ -1,0 +1,244 @@
+"""Certificates from a real ACME CA: the leader's reconciler and worker against pebble, in a network namespace that has
+only loopback. Rate limits and renewal information, which Debian 12's pebble lacks, come from a scripted CA."""
+
+from __future__ import annotations
+
+import base64
+import ctypes
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import AsyncGenerator, Generator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from aiohttp import web
+from cryptography import x509
+from cryptography.x509.verification import PolicyBuilder, Store
+
+from manager.certificates import pem, schedule
+from manager.certificates.served import proxy_challenges
+from pyswarm.clock import rfc3339
+from pyswarm.objects import Certificate, CertificateSource, Issuer
+from pyswarm.specs import AcmeSettings
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.transport import pki
+from tests.memory_store import MemoryStore
+from tests.pebble import DNS_API, Pebble, pebble
+from tests.unit.certifying import Certifying, certifying, cluster, secret, site
+from tests.unit.leader import SEAL
+
+pytestmark = pytest.mark.root
+HOST = "shop.example.com"
+_CLONE_NEWNET = 0x40000000
+
+
+@pytest.fixture(autouse=True)
+def no_route_out(monkeypatch: pytest.MonkeyPatch) -> Generator[None]:
+    """Move this thread, and so the threads and processes that it starts, to a new network namespace."""
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+    libc = ctypes.CDLL(None)
+    with open("/proc/thread-self/ns/net") as former:
+        assert libc.unshare(_CLONE_NEWNET) == 0
+        try:
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            yield
+        finally:
+            assert libc.setns(former.fileno(), _CLONE_NEWNET) == 0
+
+
+@pytest.fixture
+def ca(tmp_path: Path, no_route_out: None) -> Generator[Pebble]:
+    with pebble(tmp_path, environment={"PEBBLE_WFE_NONCEREJECT": "15"}) as running:
+        yield running
+
+
+def settings(ca: Pebble, **more) -> AcmeSettings:
+    return AcmeSettings(directory=ca.directory, roots=ca.cacert.read_text(), **more)
+
+
+@asynccontextmanager
+async def serving(port: int, handler) -> AsyncGenerator[None]:
+    runner = web.ServerRunner(web.Server(handler))
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", port).start()
+    try:
+        yield
+    finally:
+        await runner.cleanup()
+
+
+@asynccontextmanager
+async def leading(*objects, store: MemoryStore | None = None) -> AsyncGenerator[Certifying]:
+    """A leader whose challenges are answered on port 80."""
+
+    async def answer(request: web.BaseRequest) -> web.Response:
+        answers = {each.token: each.answer for each in await leader.controller.read(proxy_challenges)}
+        token = request.path.removeprefix("/.well-known/acme-challenge/")
+        return web.Response(text=answers[token]) if token in answers else web.Response(status=404)
+
+    async with serving(80, answer), certifying(objects, store) as leader:
+        yield leader
+
+
+def verify(record: Certificate, ca: Pebble, host: str = HOST) -> None:
+    assert record.reason is None, record.reason
+    leaf, *rest = pki.load_certificates(record.chain)
+    roots = Store(pki.load_certificates(ca.root()))
+    PolicyBuilder().store(roots).build_server_verifier(x509.DNSName(host)).verify(leaf, rest)
+    assert record.key.startswith(SEAL)
+    pem.checked(record.chain.encode() + record.key, host, time.time())
+
+
+async def test_many_hosts_share_one_account_and_get_one_order_each(ca: Pebble) -> None:
+    hosts = [f"site{number}.example.com" for number in range(6)]
+    async with leading(cluster(settings(ca, email="me@example.com")), site(*hosts)) as leader:
+        for host in hosts:
+            verify(await leader.settled(host), ca, host)
+        assert await leader.controller.read(proxy_challenges) == ()
+    assert (ca.orders(), ca.count("accounts in memory")) == (6, 1)
+
+
+async def test_a_certificate_is_renewed_before_it_expires(tmp_path: Path) -> None:
+    with pebble(tmp_path, settings={"certificateValidityPeriod": 3600}) as ca:
+        async with leading(cluster(settings(ca)), site(HOST)) as leader:
+            first = await leader.settled(HOST)
+            assert first.renew_at == pytest.approx(first.not_after - 1800, abs=2)
+            await leader.put(replace(first, renew_at=time.time() + 0.2))
+            second = await leader.until(HOST, lambda each: each.chain != first.chain)
+        verify(second, ca)
+        assert second.key != first.key
+
+
+async def test_the_next_leader_finishes_the_order(ca: Pebble) -> None:
+    store = MemoryStore()
+    async with leading(cluster(settings(ca)), store=store) as first:
+        first.silent = True  # so the order waits for the proxy
+        await first.put(site(HOST))
+        begun = await first.until(HOST, lambda each: each.order and each.order.challenges)
+    async with leading(store=store) as second:
+        done = await second.settled(HOST)
+    verify(done, ca)
+    assert begun.order is not None and done.key == begun.order.key
+    assert ca.orders() == 1
+
+
+async def test_external_account_binding(tmp_path: Path) -> None:
+    key = base64.urlsafe_b64encode(b"k" * 32).rstrip(b"=")
+    required = {"externalAccountBindingRequired": True, "externalAccountMACKeys": {"kid-1": key.decode()}}
+    with pebble(tmp_path, settings=required) as ca:
+        async with leading(cluster(settings(ca)), site(HOST)) as leader:
+            assert (await leader.settled(HOST)).reason.code == Code.CA_NEEDS_BINDING
+            bound = cluster(settings(ca, eab_key_id="kid-1", eab_secret="eab"))
+            await leader.put(bound, secret("eab", b"d3Jvbmc"))
+            assert (await leader.settled(HOST)).reason.code == Code.CA_REFUSED
+            await leader.put(
+                secret("eab", key + b"\r\n"), cluster(replace(bound.spec.acme, email="me@example.com"))
+            )
+            verify(await leader.settled(HOST), ca)
+
+
+async def test_a_name_that_points_elsewhere_is_explained_and_backs_off(ca: Pebble) -> None:
+    ca.resolve(HOST, "127.0.0.9")
+    async with leading(cluster(settings(ca))) as leader:
+        leader.addresses = ["127.0.0.9"]
+        await leader.put(site(HOST))
+        failed = await leader.settled(HOST)
+    assert failed.reason.code == Code.CHALLENGE_FAILED
+    assert (
+        f"{HOST} resolves to an address that is not a node of this cluster (127.0.0.9)" in failed.reason.text
+    )
+    assert (failed.failures, failed.retry_at) == (1, failed.reason.since + 60)
+
+
+async def test_the_ca_is_not_asked_to_validate_while_no_proxy_answers(ca: Pebble) -> None:
+    async with leading(cluster(settings(ca))) as leader:
+        leader.problems = (reason(Code.PROXY_PORT_HELD, port=80, holder="nginx"),)
+        await leader.put(site(HOST))
+        failed = await leader.settled(HOST)
+    assert failed.reason.text == "no node's proxy answers the CA's challenge: port 80 is held by nginx"
+    assert (failed.failures, ca.count("Attempting to validate")) == (0, 0)
+
+
+async def test_a_ca_that_is_away_untrusted_or_refusing(tmp_path: Path) -> None:
+    with pebble(tmp_path, settings={"domainBlocklist": [HOST]}) as ca:
+        async with leading(cluster(settings(ca)), site(HOST)) as leader:
+            refused = (await leader.settled(HOST)).reason
+            assert refused.code == Code.CA_REFUSED and "forbidden by policy" in refused.text
+            await leader.put(cluster(AcmeSettings(directory=ca.directory)))
+            assert (await leader.settled(HOST)).reason.code == Code.CA_UNTRUSTED
+            await leader.put(cluster(replace(settings(ca), directory=ca.directory + "x")))
+            assert "HTTP 404" in (await leader.settled(HOST)).reason.text
+            await leader.put(cluster(AcmeSettings(directory="https://127.0.0.1:1/dir")))
+            away = await leader.settled(HOST)
+    assert away.reason.text == "the CA at https://127.0.0.1:1/dir cannot be reached: Connection refused"
+    assert away.failures == 0
+
+
+_DNS_COMMAND = f"""#!{sys.executable} -I
+import json, sys, urllib.request
+action, name, value = sys.argv[1:]
+print(action, name, file=open(sys.argv[0] + ".log", "a"))
+path = {{"present": "/set-txt", "cleanup": "/clear-txt"}}[action]
+urllib.request.urlopen("{DNS_API}" + path, json.dumps({{"host": name, "value": value}}).encode())
+"""
+
+
+async def test_a_wildcard_is_proved_through_the_dns_command(ca: Pebble, tmp_path: Path) -> None:
+    wildcard, command, broken = "*.example.com", tmp_path / "dns", tmp_path / "broken"
+    for path, text in ((command, _DNS_COMMAND), (broken, "#!/bin/sh\necho 'no such zone' >&2; exit 3\n")):
+        path.write_text(text)
+        path.chmod(0o755)
+    async with certifying([cluster(settings(ca)), site(wildcard)]) as leader:
+        assert (await leader.settled(wildcard)).reason.code == Code.WILDCARD_NEEDS_DNS
+        await leader.put(cluster(settings(ca, dns_command=str(broken))))
+        assert (await leader.settled(wildcard)).reason.text.endswith("failed: exit code 3: no such zone")
+        await leader.put(cluster(settings(ca, dns_command=str(command))))
+        verify(await leader.settled(wildcard), ca)
+        await leader.put(cluster(settings(ca, dns_command=str(command), dns_always=True)), site(HOST))
+        verify(await leader.settled(HOST), ca)
+    assert (tmp_path / "dns.log").read_text().splitlines() == [
+        f"{action} _acme-challenge.{name}."
+        for name in ("example.com", HOST)
+        for action in ("present", "cleanup")
+    ]
+
+
+async def test_the_ca_brings_a_renewal_forward_and_its_rate_limit_is_respected() -> None:
+    base, now, orders = "http://127.0.0.1:14000", time.time(), []
+
+    async def scripted(request: web.BaseRequest) -> web.Response:
+        headers = {"Replay-Nonce": "bm9uY2U", "Location": f"{base}/account"}
+        if request.path == "/dir":
+            names = ("newNonce", "newAccount", "newOrder", "renewalInfo")
+            return web.json_response({name: f"{base}/{name}" for name in names})
+        if request.path.startswith("/renewalInfo/"):
+            orders.append(request.path.rpartition("/")[2])
+            window = {"start": rfc3339(int(now) - 20), "end": rfc3339(int(now) - 10)}
+            return web.json_response({"suggestedWindow": window})
+        if request.path == "/newOrder":
+            orders.append(json.loads(base64.urlsafe_b64decode((await request.json())["payload"] + "==")))
+            problem = {"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many\ncertificates"}
+            return web.json_response(problem, status=429, headers={**headers, "Retry-After": "7200"})
+        return web.json_response({}, headers=headers)
+
+    source = CertificateSource(kind="acme", directory=f"{base}/dir")
+    old = pem.sign(pki.create_root(now), HOST, now)
+    record = replace(
+        schedule.issued(Certificate(id=HOST, source=source), old, SEAL + old.key, now), ask_at=now
+    )
+    objects = [cluster(AcmeSettings(directory=source.directory)), site(HOST), record]
+    async with serving(14000, scripted), certifying(objects) as leader:
+        limited = await leader.until(HOST, lambda each: each.reason)
+        (account,) = await leader.controller.read(lambda view: list(view.all(Issuer)))
+    assert limited.reason.text == "the CA's rate limit is reached: too many certificates"
+    assert limited.retry_at == pytest.approx(limited.reason.since + 7200, abs=60)
+    assert limited.chain == old.chain and account.key.startswith(SEAL)
+    asked, order = orders
+    assert order == {"identifiers": [{"type": "dns", "value": HOST}], "replaces": asked}

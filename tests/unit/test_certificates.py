@@ -1,0 +1,272 @@
+"""Certificates without an ACME CA: the reconciler's decisions, the cluster CA, secrets, and a domain's status."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import time
+from dataclasses import replace
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.x509.verification import PolicyBuilder, Store
+
+from manager.certificates import pem, reconciler, schedule, sources, status
+from manager.certificates.reconciler import CertificateReconciler
+from manager.certificates.schedule import DAY, AttemptFailed, Issued
+from manager.certificates.served import proxy_certificates
+from manager.store import backup
+from pyswarm.api import Domain
+from pyswarm.errors import Invalid
+from pyswarm.objects import Certificate, Issuer, ProxyReport, RouteTraffic
+from pyswarm.specs import AcmeSettings, Route
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.transport import pki
+from tests.memory_store import MemoryStore
+from tests.unit.certifying import NODE, certifying, cluster, secret, site
+from tests.unit.leader import SEAL
+from tests.unit.rounds import NOW, Rounds
+
+HOST = "shop.example.com"
+PRIVATE = AcmeSettings(directory="https://ca.internal/directory")
+
+
+@pytest.mark.parametrize(
+    ("host", "by_default", "with_own_directory"),
+    [
+        ("shop.pyswarm.dev", "acme", "acme"),
+        ("*.pyswarm.dev", "acme", "acme"),
+        ("notlocalhost.com", "acme", "acme"),
+        ("localhost", "cluster", "cluster"),
+        ("*.shop.localhost", "cluster", "cluster"),
+        ("db.internal", "cluster", "cluster"),
+        ("shop.example.com", "cluster", "acme"),
+        ("nas.home.arpa", "cluster", "acme"),
+        ("shop.test", "cluster", "acme"),
+        ("intranet", "cluster", "acme"),
+    ],
+)
+def test_only_names_that_a_ca_may_sign_are_ordered(
+    host: str, by_default: str, with_own_directory: str
+) -> None:
+    assert sources.source_of(Route(host=host), AcmeSettings()).kind == by_default
+    assert sources.source_of(Route(host=host), PRIVATE).kind == with_own_directory
+    assert sources.source_of(Route(host=host, tls="acme"), PRIVATE).kind == "acme"
+    assert sources.source_of(Route(host=host, tls="cluster"), PRIVATE).kind == "cluster"
+
+
+class Planning(Rounds):
+    """The reconciler alone; the test plays the worker."""
+
+    def __init__(self, *domains: Route | str, settings: AcmeSettings = PRIVATE) -> None:
+        super().__init__(CertificateReconciler())
+        self.put(cluster(settings), NODE, site(*domains))
+
+    def record(self, host: str = HOST) -> Certificate:
+        return self.view.get(Certificate, host)
+
+    def open_orders(self) -> list[str]:
+        return [each.id for each in self.view.all(Certificate) if each.order is not None]
+
+    def issue(self, host: str = HOST, life: float = 90 * DAY) -> None:
+        new = Issued(f"chain of {self.now}", b"", "Test CA", self.now, self.now + life)
+        self.put(schedule.issued(replace(self.record(host), ordered_at=self.now), new, b"key", self.now))
+
+    def fail(self, code: Code = Code.CA_REFUSED, wait: float = 0.0) -> None:
+        self.put(schedule.failed(self.record(), AttemptFailed(reason(code, detail="no"), wait), self.now))
+
+    def next_order(self) -> float:
+        """Let time pass until an order is open, and return the seconds that this took."""
+        start = self.now
+        while not self.open_orders():
+            self.advance(min(self.wake.values()) - self.now)
+        return self.now - start
+
+    def domain(self, report: ProxyReport | None = None) -> Domain:
+        traffic = RouteTraffic(service_id="web", host=HOST, requests=10, errors=1, latency=0.5)
+        report = report or ProxyReport(routes=(traffic,), certificates=(HOST,))
+        return status.domains(self.view, {NODE.id: report}, self.now, lambda service: True)[0]
+
+
+@pytest.mark.parametrize(("life", "renewed_after"), [(90 * DAY, 60 * DAY), (6 * DAY, 3 * DAY)])
+def test_renewal_starts_with_a_third_of_the_life_left_or_half_of_a_short_one(life, renewed_after) -> None:
+    planning = Planning(HOST)
+    assert planning.open_orders() == [HOST]
+    planning.issue(life=life)
+    assert planning.next_order() == renewed_after
+    assert [each.names for each in proxy_certificates(planning.view)] == [(HOST,)]
+
+
+@pytest.mark.parametrize(
+    ("code", "waits"),
+    [
+        (Code.CHALLENGE_FAILED, [60, 600, 6000, DAY, DAY]),
+        (Code.CA_UNREACHABLE, [5, 5, 10, 20, 40, 80, 160, 300, 300]),
+    ],
+)
+def test_only_failures_that_the_ca_counts_back_off_for_long(code: Code, waits: list[float]) -> None:
+    planning = Planning(HOST)
+    for wait in waits:
+        planning.fail(code)
+        assert planning.next_order() == wait
+
+
+def test_retries_come_closer_before_the_certificate_expires() -> None:
+    planning = Planning(HOST)
+    planning.issue(life=2 * DAY)
+    attempts = 0
+    while planning.next_order() and planning.now < NOW + 2 * DAY:
+        planning.fail()
+        attempts += 1
+    assert 12 < attempts < 25
+
+
+def test_a_rate_limit_outlasts_a_redeploy_but_not_a_change_of_the_ca() -> None:
+    planning = Planning(HOST)
+    planning.fail(Code.CA_RATE_LIMITED, wait=3 * DAY)
+    planning.delete(site(HOST))
+    planning.put(site(HOST))
+    assert planning.next_order() == 3 * DAY
+    planning.fail(Code.CA_RATE_LIMITED, wait=3 * DAY)
+    planning.put(cluster(replace(PRIVATE, directory="https://other.internal/")))
+    assert planning.open_orders() == [HOST]
+
+
+def test_a_certificate_outlives_its_service_until_it_expires() -> None:
+    planning = Planning(HOST)
+    planning.issue()
+    served = proxy_certificates(planning.view)
+    planning.put(replace(site(HOST), pending_delete=True))
+    assert proxy_certificates(planning.view) == ()
+    planning.advance(DAY)
+    planning.put(site(HOST))
+    assert (proxy_certificates(planning.view), planning.open_orders()) == (served, [])
+    planning.delete(site(HOST))
+    planning.advance(88 * DAY)
+    assert planning.record() is not None and not planning.open_orders()
+    planning.advance(DAY)
+    assert planning.record() is None
+
+
+def test_routes_of_one_host_share_a_certificate_and_plain_http_has_none() -> None:
+    planning = Planning(HOST, Route(host=HOST, path="/a", tls="cluster"), Route(host="plain.test", tls="off"))
+    assert [(each.id, each.source.kind) for each in planning.view.all(Certificate)] == [(HOST, "cluster")]
+
+
+def test_lets_encrypt_gets_few_orders_at_a_time_and_no_more_than_it_allows() -> None:
+    planning = Planning(*(f"site{number}.pyswarm.dev" for number in range(260)), settings=AcmeSettings())
+    ordered = 0
+    while hosts := planning.open_orders():
+        assert len(hosts) <= reconciler.AT_ONCE
+        planning.issue(hosts[0])
+        ordered += 1
+    assert ordered == reconciler.PACE_ORDERS
+    assert planning.next_order() == reconciler.PACE_PERIOD
+
+
+def test_the_ca_cannot_put_a_renewal_off_until_the_end() -> None:
+    planning = Planning(HOST)
+    planning.issue()
+    planning.put(schedule.advised(planning.record(), NOW + 100 * DAY, NOW))
+    assert planning.next_order() == 75 * DAY
+
+
+def test_the_status_follows_a_certificate_from_its_order_to_its_expiry() -> None:
+    def state(report: ProxyReport | None = None) -> tuple[str, ...]:
+        found = planning.domain(report)
+        return found.state, *(each.code for each in found.reasons)
+
+    planning = Planning(Route(host=HOST, redirect="https://example.com"))
+    assert state() == ("pending", Code.CERTIFICATE_PENDING)
+    planning.fail()
+    assert state() == ("failed", Code.CA_REFUSED)
+    planning.next_order()
+    planning.issue()
+    assert state() == ("ready",)
+    assert (planning.domain().requests, planning.domain().errors, planning.domain().latency) == (10, 1, 0.5)
+    assert state(ProxyReport()) == ("pending", Code.PROXY_PENDING)
+    held = planning.domain(ProxyReport(problems=(reason(Code.PROXY_PORT_HELD, port=443, holder="nginx"),)))
+    assert (held.state, held.reasons[0].text) == ("failed", "on n1, port 443 is held by nginx")
+    planning.next_order()
+    planning.fail()
+    assert state() == ("warning", Code.RENEWAL_FAILED)
+    planning.advance(20 * DAY)
+    assert state() == ("warning", Code.CERTIFICATE_EXPIRING)
+    planning.advance(10 * DAY)
+    planning.put(site(HOST))
+    assert state() == ("failed", Code.CERTIFICATE_EXPIRED, Code.NO_HEALTHY_TASK)
+
+
+async def test_the_cluster_ca_signs_local_names_and_survives_a_backup() -> None:
+    store, long = MemoryStore(), f"{'a' * 60}.{'b' * 60}.internal"
+    async with certifying([site("*.shop.localhost", long)], store) as leader:
+        records = {
+            "a.shop.localhost": await leader.settled("*.shop.localhost"),
+            long: await leader.settled(long),
+        }
+        (issuer,) = await leader.controller.read(lambda view: list(view.all(Issuer)))
+    roots = PolicyBuilder().store(Store(pki.load_certificates(issuer.root)))
+    for name, record in records.items():
+        roots.build_server_verifier(x509.DNSName(name)).verify(pki.load_certificates(record.chain)[0], [])
+        assert record.key.startswith(SEAL) and issuer.key.startswith(SEAL)
+    restored = backup.unpack(backup.pack(await backup.take(store, NOW))).objects
+    assert {each.key for each in restored if isinstance(each, (Certificate, Issuer))} == {
+        each.key for each in (issuer, *records.values())
+    }
+
+
+def own(host: str = HOST, age: float = 0.0) -> Issued:
+    return pem.sign(pki.create_root(time.time() - age), host, time.time() - age)
+
+
+async def test_a_bad_secret_leaves_the_previous_certificate_in_use() -> None:
+    first, second = own(), own()
+    route = Route(host=HOST, tls="secret", certificate="cert", key="key")
+    async with certifying([site(route), secret("cert", first.chain.encode())]) as leader:
+        assert (await leader.settled(HOST)).reason.text == "the secret key does not exist"
+        await leader.put(secret("key", first.key))
+        assert (await leader.settled(HOST)).chain == first.chain
+        await leader.put(secret("cert2", second.chain.encode()), site(replace(route, certificate="cert2")))
+        kept = await leader.settled(HOST)
+        assert (kept.chain, kept.reason.code) == (first.chain, Code.CERTIFICATE_UNUSABLE)
+        await leader.put(secret("key2", second.key), site(replace(route, certificate="cert2", key="key2")))
+        done = await leader.settled(HOST)
+        assert (done.chain, done.reason, schedule.due_at(done)) == (second.chain, None, None)
+
+
+def test_a_certificate_is_read_as_users_save_it() -> None:
+    mine, root = own("*.example.com"), pki.create_root(NOW).cert
+    key = serialization.load_pem_private_key(mine.key, None).private_bytes(
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.TraditionalOpenSSL,
+        serialization.NoEncryption(),
+    )
+    text = b"\xef\xbb\xbf" + key + b"\nBag Attributes\n" + root + mine.chain.encode().rstrip()
+    read = pem.checked(text.replace(b"\n", b"\r\n"), HOST, time.time())
+    assert (read.chain, read.key) == (mine.chain + root.decode(), mine.key)
+
+
+def test_an_unusable_certificate_is_refused_with_its_cause() -> None:
+    good, other, old = own(), own("other.example.com"), own(age=100 * DAY)
+    locked = serialization.load_pem_private_key(good.key, None).private_bytes(
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.PKCS8,
+        serialization.BestAvailableEncryption(b"x"),
+    )
+    for chain, key, cause in [
+        ("", good.key, "no certificate"),
+        (good.chain, b"", "no private key"),
+        (good.chain, locked, "has a passphrase"),
+        (good.chain, other.key, "does not belong"),
+        (other.chain, other.key, "is for other.example.com, not for shop.example.com"),
+        (old.chain, old.key, "expired at"),
+    ]:
+        with pytest.raises(Invalid, match=cause):
+            pem.checked(chain.encode() + key, HOST, time.time())
+
+
+def test_a_manager_does_not_import_the_acme_library_without_need() -> None:
+    code = "import sys, manager.main; print(sorted({'acme', 'josepy', 'requests'} & set(sys.modules)))"
+    assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stdout == "[]\n"
