@@ -389,7 +389,8 @@ def _comparable(spec: ServiceSpec, names: Mapping[str, str]) -> ServiceSpec:
     named = (replace(each, target=names.get(each.target, each.target)) for each in spec.task.networks)
     networks = tuple(sorted(named, key=lambda attachment: attachment.target))
     placement = replace(spec.task.placement, image_platforms=())
-    return replace(spec, task=replace(spec.task, networks=networks, placement=placement, registry_auth=""))
+    task = replace(spec.task, networks=networks, placement=placement, registry_auth="", built_image="")
+    return replace(spec, task=task)
 
 
 def _by_name(references: Sequence[FileReference]) -> tuple[FileReference, ...]:

@@ -267,6 +267,10 @@ class StoragePort(Protocol):
         configs to tmpfs. Returns the root and the mounts in order. Raises Invalid, naming the mount at fault."""
         ...
 
+    def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
+        """Raise the error that `prepare` would raise for one of the task's bind mounts. Mounts nothing."""
+        ...
+
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:

@@ -66,9 +66,10 @@ from pyswarm.host.limits import (
 from pyswarm.host.nodeconfig import NodeConfig, Trouble, keep_trouble
 from pyswarm.host.spans import timed, write_on_signal
 from pyswarm.images.access import RegistryAccess
-from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate
+from pyswarm.objects import ContainerStats, Node, NodeDescription, TaskState, TaskStatusUpdate, alive
 from pyswarm.specs import NodeSpec
 from pyswarm.status import docker_socket
+from pyswarm.status.standalone import is_standalone
 from pyswarm.transport import pki
 from pyswarm.transport.rpc import TLS
 
@@ -307,6 +308,7 @@ class Agent:
             volumes=self._storage.uses.held(),
             inherited_volumes=self._storage.uses.inherited(self._config.node_id),
             volume_filesystem=disk.filesystem_type(self._paths.state / "volumes"),
+            preflight=True,
             volume_reflinks=disk.has_reflinks(self._paths.state / "volumes"),
         )
 
@@ -352,7 +354,11 @@ class Agent:
         keep_trouble(self._config, found)
 
     def _images_in_use(self) -> list[str]:
-        return [task.spec.container.image for task in self._worker.tasks().values()]
+        """Return the images of the tasks that have not ended, and of standalone containers, which can start again."""
+        tasks = self._worker.tasks().values()
+        return [
+            task.spec.container.image for task in tasks if alive(task.status.state) or is_standalone(task)
+        ]
 
     async def _stats(self) -> Sequence[ContainerStats]:
         figures: list[ContainerStats] = []

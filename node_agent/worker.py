@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Any
 
 from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
-from node_agent.task import lifecycle
+from node_agent.task import lifecycle, preflight
 from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
 from node_agent.task.lifecycle import Stopping
 from node_agent.task.offline_restart import ManagerLink
@@ -25,6 +25,7 @@ from pyswarm.clock import Clock
 from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
 from pyswarm.objects import Assignments, Node, Task, TaskState, TaskStatusUpdate, Volume, terminal
 from pyswarm.specs import Hook
+from pyswarm.status.standalone import is_standalone
 
 _log = logging.getLogger(__name__)
 CONNECT_TIMEOUT = 10.0
@@ -78,6 +79,8 @@ class Worker:
         )
         self._supervisors: dict[str, Supervisor] = {}
         """By task id."""
+        self._preflights: dict[str, asyncio.Task[None]] = {}
+        """The preflights that the managers ask for, running or finished, by the successor's id."""
         self._leftovers: set[str] = set()
         """Ids of tasks that had a container or namespace at startup. A task without a record may predate this agent."""
         self._images_in_use: tuple[str, ...] | None = None
@@ -173,6 +176,7 @@ class Worker:
             self._unassign(self._supervisors[task_id])
         for supervisor in self._supervisors.values():
             self._notice(supervisor)
+        self._run_preflights(assignments.successors)
         if assignments.complete:
             await self._sweep()
         return applied
@@ -253,7 +257,7 @@ class Worker:
         """Update the interfaces of running standalone containers whose networks have changed."""
         for id, supervisor in self._supervisors.items():
             networks = frozenset(each.network_id for each in supervisor.task.networks)
-            if supervisor.task.layer and supervisor.running and networks != supervisor.connected:
+            if is_standalone(supervisor.task) and supervisor.running and networks != supervisor.connected:
                 await attempt("change its networks", id, supervisor.reconnect())
         self._assignments_changed.set()
         self._assignments_changed = asyncio.Event()
@@ -289,6 +293,17 @@ class Worker:
             self._records.save_task(task)
         supervisor.task = task
 
+    def _run_preflights(self, successors: Sequence[Task]) -> None:
+        """Start the preflights for these successors, and cancel those that no task asks for any more."""
+        asking = {each.task.preflight_for: each for each in self._supervisors.values() if not each.stopping}
+        for successor_id in self._preflights.keys() - asking.keys():
+            self._preflights.pop(successor_id).cancel()
+            self._images_in_use = None  # It may have mounted an image that no task uses.
+        for successor in successors:
+            if (old := asking.get(successor.id)) is not None and successor.id not in self._preflights:
+                work = preflight.run(self._context, successor, old.report_preflight)
+                self._preflights[successor.id] = self._spawn(work, f"preflight {successor.id}")
+
     def _new(self, task: Task) -> Supervisor:
         """Create a supervisor for a task that this agent has no record of: a new task, or one from before a reboot."""
         known = self._records.status_on_disk(task.id)
@@ -304,7 +319,7 @@ class Worker:
             lost=container == "absent" and status.state >= TaskState.STARTING,
             clean=container == "absent" and terminal(status.state),
             reported=terminal(task.status.state),
-            image_ids=(status.image_id,) if task.layer and status.image_id else (),
+            image_ids=(status.image_id,) if is_standalone(task) and status.image_id else (),
         )
 
     def _unassign(self, supervisor: Supervisor) -> None:
@@ -370,7 +385,7 @@ class Worker:
             names = (
                 (task.service_name, task.service_name.partition("_")[2])
                 if kind == "service"
-                else (task.id, task.name, task.layer, task.service_name if task.layer else "")
+                else (task.id, task.name, task.layer, task.service_name if is_standalone(task) else "")
             )
             if name in names and supervisor.running:
                 return supervisor

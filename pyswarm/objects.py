@@ -185,6 +185,8 @@ class NodeDescription(Message):
     """Whether a Docker daemon on the machine answers at /var/run/docker.sock."""
     inherited_volumes: StrMap = field(default_factory=dict[str, str])
     """Volumes that the machine kept when it left a cluster, each with the node id that the machine had then."""
+    preflight: bool = False
+    """Whether the agent answers `Task.preflight_for`. Agents before 0.3.0 do not."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -365,6 +367,15 @@ HealthState = Literal["", "starting", "healthy", "unhealthy"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PreflightResult(Message):
+    """Whether a task's successor could start on the task's node."""
+
+    task_id: str = ""
+    """The successor's id."""
+    error: Reason | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class TaskStatus(Message):
     """The task's last observed state, as reported by the agent or, before assignment, by a manager."""
 
@@ -397,6 +408,8 @@ class TaskStatus(Message):
     """Paths that the image declares as `VOLUME`. Each one that no mount covers is an anonymous volume."""
     image_ports: tuple[int, ...] = ()
     """TCP ports that the image declares with `EXPOSE`, sorted."""
+    preflight: PreflightResult | None = None
+    """The node's answer to the task's `preflight_for`."""
 
 
 @cache
@@ -450,11 +463,14 @@ class Task(Message):
     """Its role in an update: it replaces a running task (`replacing`), fills an empty slot (`filling`), follows a task
     that failed in the update (`failed`), or takes over from a healthy task that is being rebalanced (`moving`)."""
     waiting_reason: Reason | None = None
-    """The dependencies that the task is held back for; `waiting_for` is its text."""
+    """The dependencies or the preflight that the task is held back for; `waiting_for` is its text."""
     failing_since: float = 0.0
     """When the first of the `backoff` consecutive failures happened; 0 outside a crash loop."""
     proxied: bool = False
     """Whether its service had domains when it was created, which attaches it to the ingress network."""
+    preflight_for: str = ""
+    """Id of a successor that fits only in this task's place. This task's node pulls the successor's image and checks
+    its mounts before this task is stopped."""
 
     @property
     def short_id(self) -> str:
@@ -1094,6 +1110,8 @@ class Assignments(Message):
     """The node's tasks that were told to stop and to which no other node sends traffic any more."""
     proxy: ProxyTable | None = None
     """None if the proxy has nothing to serve or, in a delta, if nothing has changed."""
+    successors: tuple[Task, ...] = ()
+    """The tasks that the `preflight_for` of `tasks` name. They are not assigned to the node."""
 
 
 Object = Cluster | Node | Service | Task | Network | Volume | Secret | Config | Certificate | Issuer

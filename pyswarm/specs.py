@@ -355,6 +355,15 @@ class TaskSpec(Message):
     """OCI runtime by name; "" is the node's default."""
     registry_auth: str = ""
     """Base64 JSON as in X-Registry-Auth; forwarded to agents, never shown."""
+    built_image: str = ""
+    """The image name, without its digest, if a deploy built it and no registry can have it. Set by the managers."""
+
+    @property
+    def pull_policy(self) -> str:
+        """Return the container's pull policy, or `build` for a built image, which only other nodes can provide."""
+        name, _, digest = self.container.image.partition("@")
+        built = digest and name == self.built_image and self.container.pull_policy != "never"
+        return "build" if built else self.container.pull_policy
 
 
 OWN_NETWORKS = ("host", "none")

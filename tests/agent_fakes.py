@@ -234,6 +234,9 @@ class FakeStorage:
                 raise Invalid(f"secrets[{number}]: secret {secret.source_name} is not on this node")
         return self._paths.task_state(task.id) / "merged", ()
 
+    def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
+        pass
+
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:

@@ -25,6 +25,7 @@ from pyswarm.specs import OWN_NETWORKS, Mount, NetworkAttachmentSpec, PortConfig
 from pyswarm.status import container_state
 from pyswarm.status.container_state import State, not_started
 from pyswarm.status.restarts import followed
+from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import last_made
 
 NO_TIME = "0001-01-01T00:00:00Z"
@@ -108,7 +109,12 @@ class Container:
     def older(self) -> bool:
         """Return whether it is a standalone container still running from a release in which its files belonged to its
         task."""
-        return self.service is not None and self.task is not None and self.running and not self.task.layer
+        return (
+            self.service is not None
+            and self.task is not None
+            and self.running
+            and not is_standalone(self.task)
+        )
 
     def reference(self) -> ContainerReference:
         """Return the arguments that identify it in node commands."""
@@ -134,7 +140,7 @@ def containers(services: Iterable[Service], tasks: Iterable[Task]) -> list[Conta
         if task.service_id in alone:
             runs[task.service_id].append(task)
         # A task with a layer belongs to a removed standalone container
-        elif task.status.container_id and not task.layer:
+        elif task.status.container_id and not is_standalone(task):
             found.append(Container(task=task))
     found += [Container(task=last_made(runs[id]), service=service) for id, service in alone.items()]
     return sorted(found, key=lambda each: (-each.created, each.id))

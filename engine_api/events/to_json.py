@@ -13,6 +13,7 @@ from pyswarm.docker.filters import Filters, by_key, met
 from pyswarm.docker.labels import carries
 from pyswarm.objects import Network, Node, NodeState, Object, Service, Task, TaskState, terminal
 from pyswarm.specs import Mount
+from pyswarm.status.standalone import is_standalone
 
 Watched = Mapping[str, str]
 """The attributes that an update event reports: `replicas` becomes `replicas.old` and `replicas.new`."""
@@ -91,7 +92,7 @@ def messages(
     `own` holds the services of standalone containers and `networks` the known networks, both by id."""
     if isinstance(obj, Task):
         service = (own or {}).get(obj.service_id)
-        if obj.layer and service is None:
+        if is_standalone(obj) and service is None:
             return []  # a leftover task of a container that is already removed
         return _of_container(event, Container(task=obj, service=service), before, networks or {})
     if isinstance(obj, Service) and obj.spec.standalone:

@@ -12,6 +12,7 @@ from engine_api.http.request import Call, Route, answer, begun
 from engine_api.routes import logs
 from engine_api.structs.fields import Json
 from pyswarm.objects import Service, Task
+from pyswarm.status.standalone import is_standalone
 from pyswarm.status.up_to_date import Known, Matcher
 
 UP_TO_DATE = "_up-to-date"
@@ -58,7 +59,7 @@ async def _showing(call: Call) -> Callable[[Iterable[Task]], Iterable[Json]]:
 def _is_standalone(task: Task, service: Service | None) -> bool:
     """Return whether the task belongs to a standalone container. If the container was removed, only the task's layer
     shows this."""
-    return bool(task.layer or (service is not None and service.spec.standalone))
+    return is_standalone(task) or (service is not None and service.spec.standalone)
 
 
 async def inspect(call: Call) -> web.Response:

@@ -45,6 +45,7 @@ from pyswarm.objects import (
 from pyswarm.specs import EndpointSpec, NetworkAttachmentSpec, PortConfig, TaskSpec
 from pyswarm.status import reasons
 from pyswarm.status.codes import Code
+from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import live, lost
 
 PENDING_MESSAGE = "pending task scheduling"
@@ -129,7 +130,7 @@ class Allocator:
         if after is not None and is_new(after) and not (before is not None and is_new(before)):
             keys.append(("service", after.service_id))
         if before is not None and before.networks and holds_addresses(before):
-            gone = not (after is not None and holds_addresses(after))
+            gone = after is None or not holds_addresses(after) or live(before) != live(after)
             keys.extend(self._freed(view, (a.network_id for a in before.networks)) if gone else ())
         return keys
 
@@ -394,7 +395,7 @@ class Allocator:
         fails the task is unchanged, and the error is reported to the client that asked."""
         wishes = () if _no_networks(service.spec.task) else service.spec.task.networks
         for task in work.view.tasks_of_service(service.id):
-            if not task.layer or is_new(task) or not holds_addresses(task):
+            if not is_standalone(task) or is_new(task) or not holds_addresses(task):
                 continue
             if task.desired_state > TaskState.RUNNING:
                 continue
@@ -447,6 +448,8 @@ class Allocator:
                 continue
             addresses, first = self._take(work, network, wish.addresses, ("task", task.id))
             wished = wish.mac_address.replace("-", ":").lower() if one else ""
+            if wished and task.rollout in ("replacing", "failed"):
+                _check_mac_free(work.view, task, network, wished)
             attachments[network.id] = NetworkAttachment(
                 network_id=network.id,
                 addresses=tuple(addresses),
@@ -507,6 +510,13 @@ class Allocator:
 
 
 _Aged = TypeVar("_Aged", Network, Service)
+
+
+def _check_mac_free(view: View, successor: Task, network: Network, mac: str) -> None:
+    """Keep an update's task off the network while its predecessor uses the same fixed MAC address there."""
+    for old in filter(live, view.tasks_of_slot(successor)):
+        if any((each.network_id, each.mac_address) == (network.id, mac) for each in old.networks):
+            raise _NotYet(f"MAC address {mac} on network {network.spec.name} is in use by task {old.name}")
 
 
 def _oldest_first(objects: Sequence[_Aged]) -> list[_Aged]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TypeVar, cast
@@ -205,6 +205,17 @@ def _previous_pin(spec: ServiceSpec, service: Service | None) -> str:
     return current if "@" in current and "@" not in image and current.partition("@")[0] == image else ""
 
 
+def marked_as_built(spec: ServiceSpec, built: Collection[str]) -> ServiceSpec:
+    """Record that the service's image is among the `built` ones, unless its name has a registry or a namespace to which
+    it may have been pushed."""
+    image = spec.task.container.image
+    return (
+        replace(spec, task=replace(spec.task, built_image=image))
+        if image in built and "/" not in image
+        else spec
+    )
+
+
 def _with_pin(spec: ServiceSpec, image: str) -> ServiceSpec:
     if not image:
         return spec
@@ -217,14 +228,16 @@ def _has_new_digest(spec: ServiceSpec, service: Service | None) -> bool:
 
 
 def _with_platforms(spec: ServiceSpec, service: Service | None, names: Sequence[str]) -> ServiceSpec:
-    """Return the spec with its image's platforms. While the image stays the same, so do the service's platforms."""
+    """Return the spec with its image's platforms. While the image stays the same, so do the service's platforms
+    and its `built_image`."""
+    built = spec.task.built_image
     if service is not None and service.spec.task.container.image == spec.task.container.image:
-        platforms = service.spec.task.placement.image_platforms
+        platforms, built = service.spec.task.placement.image_platforms, service.spec.task.built_image
     else:
         pairs = (name.partition("/") for name in names)
         platforms = tuple(Platform(os=system, architecture=architecture) for system, _, architecture in pairs)
     placement = replace(spec.task.placement, image_platforms=platforms)
-    return replace(spec, task=replace(spec.task, placement=placement))
+    return replace(spec, task=replace(spec.task, placement=placement, built_image=built))
 
 
 def _refuse_foreign(specs: Sequence[ServiceSpec], nodes: Iterable[Node]) -> None:

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from manager.orchestrator.jobs_state import room
 from manager.orchestrator.slots import ServiceContext, Slot, completed, create, group, release
 from manager.orchestrator.tasks import paused
 from manager.planner import Transaction
-from pyswarm.objects import Service, TaskState, UpdateStatus
+from pyswarm.objects import Service, Task, TaskState, UpdateStatus
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
-from pyswarm.status.tasks import WENT_WRONG, held_up, is_global, is_job, of_service, updating
+from pyswarm.status.tasks import WENT_WRONG, fits_nowhere, held_up, is_global, is_job, of_service, updating
 from pyswarm.validation.constraints import takes_new_tasks
 
 
@@ -26,10 +27,10 @@ def retry_failed(tx: Transaction, service: Service) -> bool:
     if service.spec.cron is not None or service.spec.stopped or updating(service) or held_up(service):
         return False
     context = ServiceContext(tx.view, service, tx.now)
-    slots = list(group(of_service(service, tx.view.tasks_of_service(service.id))).values())
-    failed = [slot for slot in slots if _has_failed(context, slot)]
+    tasks = of_service(service, tx.view.tasks_of_service(service.id))
+    failed = [slot for slot in group(tasks).values() if _has_failed(context, slot)]
     resumes = paused(service)
-    for slot in failed[: _room(service, slots, failed)]:
+    for slot in failed[: room(service, tasks, tx.now, besides={slot.key for slot in failed})]:
         for waiting in filter(context.clean, slot.live):
             context.say(slot, waiting, TaskState.SHUTDOWN)
         create(context, slot, "replacing" if slot.runs else "filling" if resumes else "")
@@ -50,18 +51,14 @@ def _has_failed(context: ServiceContext, slot: Slot) -> bool:
     if is_global(service) and (node is None or not takes_new_tasks(node, service)):
         return False
     if current := [task for task in slot.live if context.clean(task)]:
-        return all(task.backoff and task.not_before > context.now for task in current)
+        return all(task.backoff and _held_back(task, context.now) for task in current)
     newest = slot.newest
     return newest is not None and context.clean(newest) and newest.status.state in WENT_WRONG
 
 
-def _room(service: Service, slots: list[Slot], failed: list[Slot]) -> int:
-    """Return how many of the failed slots may start now; a replicated job is limited by `max_concurrent`."""
-    mode = service.spec.mode
-    if mode.kind != "replicated-job" or not mode.max_concurrent:
-        return len(failed)
-    retried = {slot.key for slot in failed}
-    return max(0, mode.max_concurrent - sum(bool(slot.live) for slot in slots if slot.key not in retried))
+def _held_back(retry: Task, now: float) -> bool:
+    """Return whether a retry is in its restart delay, or waits for the place of a task that the update did not stop."""
+    return retry.not_before > now or (retry.rollout == "failed" and fits_nowhere(retry))
 
 
 def _restarted(service: Service, now: float) -> UpdateStatus:

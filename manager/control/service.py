@@ -23,7 +23,7 @@ from manager.control.auth.users import named as named_user
 from manager.control.certificates import DomainService
 from manager.control.desired import StillThere
 from manager.control.events import Events
-from manager.control.images import Images
+from manager.control.images import Images, marked_as_built
 from manager.control.logs import stream_logs
 from manager.control.stacks import Builder
 from manager.control.ui_certificate import with_page_key
@@ -384,12 +384,13 @@ class Control:
         self, peer: Peer, request: DeployRequest
     ) -> tuple[list[ServiceSpec], list[str]]:
         """Pin the stack's images. One that was just built is always pinned, or other nodes would ask a registry."""
+        services = [marked_as_built(spec, request.built_images) for spec in request.services]
         if request.resolve_image == "always":
-            return await self._pinned(peer, request.services, "always", keep=True)
-        built = [spec for spec in request.services if spec.task.container.image in request.built_images]
+            return await self._pinned(peer, services, "always", keep=True)
+        built = [spec for spec in services if spec.task.container.image in request.built_images]
         pinned, warnings = await self._pinned(peer, built, "always", keep=True)
         by_name = {spec.name: spec for spec in pinned}
-        specs = [by_name.get(spec.name, spec) for spec in request.services]
+        specs = [by_name.get(spec.name, spec) for spec in services]
         specs, more = await self._pinned(peer, specs, request.resolve_image, keep=True)
         return specs, [*warnings, *more]
 

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from manager.dispatcher.members import ingress_network, serves_ingress
 from manager.dispatcher.tables import IngressTable, Tables
-from manager.dispatcher.task_dependencies import Needs, is_dispatched, needs_of
+from manager.dispatcher.task_dependencies import Needs, is_dispatched, needs_of, preflight_successors
 from manager.state import Changed, View
 from pyswarm.objects import (
     Assignments,
@@ -51,6 +51,8 @@ class _NodeState:
     """The version number of the ingress table, or None if the node does not serve ingress ports."""
     proxy: bool
     """Whether the node runs a proxy, and so has the proxy table."""
+    successors: dict[str, Task]
+    """The successors whose preflight the node runs, by id."""
 
 
 def assignments_for(view: View, node_id: str) -> Assignments:
@@ -67,7 +69,10 @@ def _node_state(view: View, node_id: str, tables: Tables) -> _NodeState:
     if proxy or (ingress is not None and tables.ingress):
         needs.networks[tables.ingress.network_id] = None
     found = {id: table for id in sorted(needs.networks) if (table := tables.network(view, id)) is not None}
-    return _NodeState(tasks, needs, {id: table.number for id, table in found.items()}, ingress, proxy)
+    successors = {task.id: task for task in preflight_successors(view, tasks.values())}
+    return _NodeState(
+        tasks, needs, {id: table.number for id, table in found.items()}, ingress, proxy, successors
+    )
 
 
 def _tasks_of(view: View, node_id: str) -> dict[str, Task]:
@@ -81,6 +86,7 @@ def _complete(now: _NodeState, tables: Tables) -> Assignments:
     return Assignments(
         complete=True,
         tasks=tuple(now.tasks.values()),
+        successors=tuple(now.successors.values()),
         secrets=tuple(now.needs.secrets[id] for id in sorted(now.needs.secrets)),
         configs=tuple(now.needs.configs[id] for id in sorted(now.needs.configs)),
         volumes=tuple(now.needs.volumes[id] for id in sorted(now.needs.volumes)),
@@ -94,13 +100,15 @@ def _delta(before: _NodeState, now: _NodeState, tables: Tables) -> Assignments |
     """Return the delta for a node that has `before`, or None if nothing has changed."""
     whole, changes = _table_changes(before.networks, now.networks, tables)
     ingress, ingress_changes = _ingress_changes(before.ingress, now.ingress, tables.ingress)
+    tasks = tuple(
+        task
+        for id, task in now.tasks.items()
+        if (old := before.tasks.get(id)) is None or not same_for_agent(old, task)
+    )
     delta = Assignments(
         complete=False,
-        tasks=tuple(
-            task
-            for id, task in now.tasks.items()
-            if (old := before.tasks.get(id)) is None or not same_for_agent(old, task)
-        ),
+        tasks=tasks,
+        successors=tuple(now.successors[t.preflight_for] for t in tasks if t.preflight_for in now.successors),
         secrets=_newer(before.needs.secrets, now.needs.secrets),
         configs=_newer(before.needs.configs, now.needs.configs),
         volumes=_newer(before.needs.volumes, now.needs.volumes),
@@ -175,6 +183,7 @@ def same_for_agent(one: Task, other: Task) -> bool:
         and one.assigned_generic == other.assigned_generic
         and one.service_name == other.service_name
         and one.service_labels == other.service_labels
+        and one.preflight_for == other.preflight_for
     )
 
 

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator
 
 from manager.controller import Controller
 from manager.dispatcher.broker import LogBroker
+from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator.volume_migration import users
 from manager.state import View
 from pyswarm.api import Demand, ImagePiece
@@ -74,7 +75,8 @@ class ImageRelay:
 def holders(view: View, reference: str, node_id: str) -> list[str]:
     """Return the nodes that may have an image, likeliest first: the leader, where images are built; nodes that run it
     for the same services; nodes that ran it before; and the other managers, which may have been leaders. Pure."""
-    tasks = [*view.tasks_of_node(node_id), *_coming(view, node_id)]
+    own = view.tasks_of_node(node_id)
+    tasks = [*own, *preflight_successors(view, own), *_coming(view, node_id)]
     needing = [task for task in tasks if reference in images_of(task)]
     if not needing:
         raise PermissionDenied(f"no task of node {node_id} needs the image {reference}")

@@ -9,7 +9,9 @@ from dataclasses import replace
 
 from pyswarm.api import SessionRequest
 from pyswarm.errors import Invalid
-from pyswarm.objects import Reason, TaskStatus
+from pyswarm.objects import PreflightResult, Reason, TaskStatus
+from pyswarm.status import reasons
+from pyswarm.status.codes import Code
 from pyswarm.transport import wire
 from pyswarm.transport.wire import to_bytes
 
@@ -95,6 +97,13 @@ def _storable(reason: Reason) -> bool:
     )
 
 
+def _believed_preflight(result: PreflightResult) -> PreflightResult:
+    error = result.error
+    if error is not None and (error.causes or not _storable(error)):
+        error = reasons.reason(Code.ERROR, detail=error.text[:MAX_WORDS])
+    return PreflightResult(task_id=result.task_id[:MAX_NAME], error=error)
+
+
 def believed(status: TaskStatus) -> TaskStatus:
     """Return an agent's task status, cut to a size that the store can keep. Raises Invalid for a time that is not
     finite."""
@@ -103,6 +112,8 @@ def believed(status: TaskStatus) -> TaskStatus:
         raise Invalid("a task's status has a time that is not a finite number")
     if status.reason is not None and not _storable(status.reason):
         status = replace(status, reason=None)
+    if status.preflight is not None:
+        status = replace(status, preflight=_believed_preflight(status.preflight))
     if status.image_volumes:
         paths = (path for path in status.image_volumes if len(path) <= MAX_NAME and path.isprintable())
         status = replace(status, image_volumes=tuple(paths)[:MAX_IMAGE_VOLUMES])

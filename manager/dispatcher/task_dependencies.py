@@ -17,12 +17,18 @@ from pyswarm.objects import (
     Volume,
 )
 from pyswarm.specs import FileReference
-from pyswarm.status.tasks import holds_resources
+from pyswarm.status.tasks import holds_resources, live
 
 
 def is_dispatched(task: Task) -> bool:
     """Return whether the task is sent to its node, which it is from ASSIGNED until its record is deleted."""
     return bool(task.node_id) and task.status.state >= TaskState.ASSIGNED
+
+
+def preflight_successors(view: View, tasks: Iterable[Task]) -> list[Task]:
+    """Return the successors that the node of these tasks is asked to get ready for."""
+    named = (view.get(Task, task.preflight_for) for task in tasks if task.preflight_for and live(task))
+    return [successor for successor in named if successor is not None and live(successor)]
 
 
 @dataclass(slots=True)

@@ -28,13 +28,17 @@ class CapacityCheck:
 
     def without(self, slot: Slot) -> Reason | None:
         """Return why no node could run the slot's next task even without its current tasks, or None if one could."""
+        return None if self.in_place(slot) else self.beside(slot)
+
+    def in_place(self, slot: Slot) -> bool:
+        """Return whether the slot's next task would fit on the node of a current task, once that has stopped."""
         request = self._request(slot)
         gone = {task.id for task in slot.live}
         for node_id in dict.fromkeys(task.node_id for task in slot.live):
             node = self._context.view.get(Node, node_id)
             if node is not None and not self._reason(request, node, gone):
-                return None
-        return self.beside(slot)
+                return True
+        return False
 
     def beside(self, slot: Slot) -> Reason | None:
         """Return why no node can run an additional task for this slot, or None if one can."""

@@ -1,14 +1,15 @@
 """Cron jobs: starts a job's next iteration on its schedule.
 
 Late starts follow Kubernetes' CronJob. Of all missed runs only the latest is caught up, and only if it is not older
-than `starting_deadline`. With `concurrency: forbid`, a due run waits for the previous one under the same deadline."""
+than `starting_deadline`. With `concurrency: forbid`, a due run waits for the previous one under the same deadline, but
+not for its retries: a run that is waiting to be retried is given up."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from manager.orchestrator.jobs_state import busy
+from manager.orchestrator.jobs_state import only_retrying
 from manager.state import Changed, Key, Plan, View
 from pyswarm.errors import Invalid
 from pyswarm.objects import JobStatus, Service, Task
@@ -64,4 +65,4 @@ def _schedule(view: View, service: Service, key: Key, plan: Plan, now: float) ->
 def _may_start(view: View, service: Service, cron: CronSchedule, due: float, now: float) -> bool:
     if cron.starting_deadline is not None and now - due > cron.starting_deadline:
         return False
-    return cron.concurrency != "forbid" or not busy(view.tasks_of_service(service.id))
+    return cron.concurrency != "forbid" or only_retrying(view.tasks_of_service(service.id))

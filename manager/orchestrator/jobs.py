@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from itertools import islice
 
 from manager.orchestrator.global_ import lacking
-from manager.orchestrator.jobs_state import busy, due
+from manager.orchestrator.jobs_state import busy, due, only_retrying, room
 from manager.orchestrator.slots import (
     ServiceContext,
     Slot,
@@ -22,7 +23,6 @@ from manager.orchestrator.slots import (
     settle,
 )
 from pyswarm.objects import JobStatus, Node, Task, TaskState
-from pyswarm.status.restarts import should_restart
 from pyswarm.status.tasks import is_global, iteration_of
 from pyswarm.validation.constraints import keeps_tasks, takes_new_tasks
 
@@ -39,13 +39,20 @@ def reconcile(context: ServiceContext) -> None:
     for iteration in sorted(iterations):
         if iteration == current:
             continue
-        if busy(iterations[iteration]):
+        if busy(iterations[iteration]) and not _superseded(context, iterations[iteration]):
             _run_iteration(context, iterations[iteration], new=False)
             continue
         for slot in group(_kept(context, iterations[iteration])).values():
-            end(context, slot)  # an earlier run has finished, and its tasks get no successors
+            end(context, slot)  # an earlier run is over, and its tasks get no successors
+            context.shut_down(slot)
     if due(context.service):
         _run_iteration(context, iterations.get(current, []), new=True)
+
+
+def _superseded(context: ServiceContext, tasks: Sequence[Task]) -> bool:
+    """Return whether an earlier run, which was waiting to retry, has given way to the current one."""
+    cron = context.service.spec.cron
+    return cron is not None and cron.concurrency == "forbid" and only_retrying(tasks)
 
 
 def _kept(context: ServiceContext, tasks: Sequence[Task]) -> list[Task]:
@@ -112,22 +119,10 @@ def _replicated(context: ServiceContext, slots: dict[str, Slot], new: bool) -> N
             settle(context, slot)
     if not new:
         return
-    room = mode.max_concurrent - sum(1 for slot in slots.values() if slot.live or delayed(context, slot))
-    if mode.max_concurrent == 0:
-        room = mode.total_completions
-    for number in range(1, mode.total_completions + 1):
-        if room <= 0:
-            return
-        slot = Slot.empty(context.service, number)
-        if slot.key not in slots:
-            fill(context, slot)
-            room -= 1
-
-
-def delayed(context: ServiceContext, slot: Slot) -> bool:
-    """Return whether the slot is in the restart delay after a failed task."""
-    newest = slot.newest
-    return newest is not None and newest.not_before > context.now and should_restart(newest, context.service)
+    free = room(context.service, (task for slot in slots.values() for task in slot.tasks), context.now)
+    numbered = (Slot.empty(context.service, number) for number in range(1, mode.total_completions + 1))
+    for slot in islice((each for each in numbered if each.key not in slots), free):
+        fill(context, slot)
 
 
 def _global(context: ServiceContext, slots: dict[str, Slot], new: bool) -> None:

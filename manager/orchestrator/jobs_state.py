@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 
 from manager.state import View
 from pyswarm.objects import Service, Task, TaskState
-from pyswarm.status.tasks import is_global, iteration_of, live
+from pyswarm.status.restarts import should_restart
+from pyswarm.status.tasks import age_order, by_slot, is_global, iteration_of, live, slot_key
 from pyswarm.validation.constraints import takes_new_tasks
 
 
@@ -35,3 +36,26 @@ def job_complete(view: View, service: Service) -> bool:
 def busy(tasks: Iterable[Task]) -> bool:
     """Return whether any of the tasks is still live."""
     return any(live(t) for t in tasks)
+
+
+def only_retrying(tasks: Iterable[Task]) -> bool:
+    """Return whether none of the tasks is running or starting: any that is live is held back after a failure."""
+    return all(task.backoff and task.desired_state == TaskState.READY for task in tasks if live(task))
+
+
+def room(service: Service, tasks: Iterable[Task], now: float, besides: Collection[str] = ()) -> int | None:
+    """Return how many more slots may start under the job's `max_concurrent`, or None if there is no limit.
+
+    `tasks` are those of the current iteration. The slots with the keys in `besides` are not counted."""
+    mode = service.spec.mode
+    if mode.kind != "replicated-job" or not mode.max_concurrent:
+        return None
+    counted = (t for t in tasks if t.desired_state != TaskState.REMOVE and slot_key(t) not in besides)
+    taken = sum(busy(slot) or _delayed(service, slot, now) for slot in by_slot(counted))
+    return max(0, mode.max_concurrent - taken)
+
+
+def _delayed(service: Service, slot: Sequence[Task], now: float) -> bool:
+    """Return whether the slot is in the restart delay after a failed task."""
+    newest = max(slot, key=age_order)
+    return newest.not_before > now and should_restart(newest, service)

@@ -14,6 +14,7 @@ from dataclasses import replace
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
+from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import age_order, ended_at, lost, slot_key, wanted
 
 LINGER = 10.0
@@ -142,7 +143,7 @@ def _reap_slot(view: View, key: str, plan: Plan, gone: dict[str, None]) -> None:
             history.append(task)
     newest = max((t for t in tasks if t.desired_state < TaskState.REMOVE), key=age_order, default=None)
     limit = view.settings.task_history_limit
-    if limit == 0 and newest is not None and newest.layer:
+    if limit == 0 and newest is not None and is_standalone(newest):
         limit = 1  # a node keeps a standalone container's files only while one of its tasks is on record
     if limit < 0:
         return

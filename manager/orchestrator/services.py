@@ -141,6 +141,7 @@ def _moved(before: Task, after: Task) -> bool:
         before.status.state != after.status.state
         or before.desired_state != after.desired_state
         or before.status.health != after.status.health
+        or before.status.preflight != after.status.preflight
         or bool(before.status.started_at) != bool(after.status.started_at)
     )
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from manager.orchestrator.jobs_state import room
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.objects import Service, Task, TaskState, alive
@@ -25,7 +26,7 @@ def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> N
     """
     for task in sorted(tx.view.tasks_of_node(node_id), key=age_order):
         service = tx.view.get(Service, task.service_id)
-        if task.id not in running or service is None or not _can_be_kept(tx.view, service, task):
+        if task.id not in running or service is None or not _can_be_kept(tx.view, service, task, tx.now):
             continue
         for successor in list(_successors(tx.view, task)):
             tx.put(replace(successor, desired_state=TaskState.REMOVE))
@@ -33,14 +34,14 @@ def keep_survivors(tx: Transaction, node_id: str, running: Collection[str]) -> N
         tx.put(replace(task, desired_state=desired, evicted=False))
 
 
-def _can_be_kept(view: View, service: Service, task: Task) -> bool:
+def _can_be_kept(view: View, service: Service, task: Task, now: float) -> bool:
     if not task.evicted or task.desired_state != TaskState.SHUTDOWN or not alive(task.status.state):
         return False
     if service.pending_delete or service.spec.stopped:
         return False
     if any(each.status.state >= TaskState.ASSIGNED for each in _successors(view, task)):
         return False
-    return not is_job(service) or _job_has_room(view, service, task)
+    return not is_job(service) or _job_continues(view, service, task, now)
 
 
 def _successors(view: View, task: Task) -> Iterator[Task]:
@@ -53,10 +54,9 @@ def _successors(view: View, task: Task) -> Iterator[Task]:
             yield other
 
 
-def _job_has_room(view: View, service: Service, task: Task) -> bool:
+def _job_continues(view: View, service: Service, task: Task, now: float) -> bool:
     """Return whether the task belongs to the job's current run, and keeping it respects `max_concurrent`."""
     if (task.job_iteration or 0) != iteration_of(service):
         return False
-    limit = service.spec.mode.max_concurrent if task.slot else 0
     current = of_service(service, view.tasks_of_service(service.id))
-    return not limit or sum(live(each) and slot_key(each) != slot_key(task) for each in current) < limit
+    return room(service, current, now, besides={slot_key(task)}) != 0

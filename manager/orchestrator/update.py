@@ -7,7 +7,8 @@ RUNNING for `delay`, and at most `parallelism` tasks are in flight. A task that 
 ratio, the failure action is taken. The update is complete when all slots are replaced and monitored.
 
 A stop-first update stops the old task only when the new one is prepared: its image is on the node and its mounts,
-secrets and networks are in place. A slow or failing pull therefore causes no downtime.
+secrets and networks are in place. A slow or failing pull therefore causes no downtime. A successor that fits only in
+the old task's place gets a `preflight` instead.
 
 A task that fills an empty slot and fits on no node neither blocks the update nor counts as a failure. A running task is
 never stopped for a successor that would fit nowhere. An update that was paused for lack of progress resumes by itself.
@@ -20,6 +21,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from manager.orchestrator import preflight
 from manager.orchestrator.capacity import CapacityCheck
 from manager.orchestrator.slots import (
     ROLLED_OUT,
@@ -49,6 +51,7 @@ from pyswarm.status.tasks import (
     SELF_ENDED,
     fits_nowhere,
     held_up,
+    in_preflight,
     is_global,
     running,
     running_since,
@@ -298,7 +301,7 @@ def _failure_cause(
         culprit = next((t for t in own if t.status.state in SELF_ENDED), failures[0])
         return reason(Code.TASK_FAILED, task_error(culprit.status), task=culprit.id)
     task = stuck[0]
-    cause = task_error(task.status) or task_waiting(task)
+    cause = task_waiting(task) if in_preflight(task) else task_error(task.status) or task_waiting(task)
     if cause is None and task.status.message:
         cause = reason(Code.ERROR, detail=task.status.message)
     return _no_progress(
@@ -391,9 +394,8 @@ def _replace(context: ServiceContext, slot: Slot, start_first: bool) -> None:
 
 def _prepares_early(context: ServiceContext) -> bool:
     """Return whether a new task can be prepared while the old one runs. It cannot if both need the same writable
-    layer (a standalone container) or the same fixed address."""
-    spec = context.service.spec
-    return not spec.standalone and not any(each.addresses or each.mac_address for each in spec.task.networks)
+    layer, as the runs of a standalone container do."""
+    return not context.service.spec.standalone
 
 
 def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
@@ -435,7 +437,8 @@ def _record_exclusive_volume(context: ServiceContext) -> None:
 
 
 def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
-    """Stop an old task whose successor does not fit next to it but would fit in its place.
+    """Stop an old task whose successor does not fit next to it but would fit in its place, once the successor has
+    passed its preflight.
 
     Successors that the update has given up waiting for get their turn one at a time.
     Returns whether a task was stopped.
@@ -447,11 +450,16 @@ def _make_room(context: ServiceContext, slots: Sequence[Slot]) -> bool:
         if heir is None or not old:
             continue
         late = heir.rollout == "failed" or held_up(context.service)
-        crowded = heir.status.state == TaskState.NEW or room.beside(
-            slot
-        )  # NEW: the network has no free address
+        lacks_address = heir.status.state == TaskState.NEW
+        crowded = lacks_address or room.beside(slot)
         if not crowded or room.without(slot) or (late and (made or any(map(_is_starting, slots)))):
+            preflight.suspend(context, slot, heir)
             context.wake_at(context.service_key, context.now + PAUSED_LOOK)
+            continue
+        if heir.not_before > context.now:
+            context.wake_at(context.service_key, heir.not_before)
+            continue
+        if room.in_place(slot) and not preflight.passed(context, slot, old[-1], heir):
             continue
         if context.starts_first:
             _record_stop_first(context, task_error(heir.status))
@@ -464,7 +472,8 @@ def _unplaced_successor(context: ServiceContext, slot: Slot) -> Task | None:
     """Return the slot's successor if no node has room for it, unless the current spec has already failed here."""
     for task in slot.live:
         if task.rollout in ("replacing", "failed") and context.clean(task) and fits_nowhere(task):
-            failed = any(context.clean(t) and t.status.state in SELF_ENDED for t in slot.tasks)
+            ended = (t for t in slot.tasks if context.clean(t) and t.status.state in SELF_ENDED)
+            failed = not all(map(preflight.failed, ended))
             return None if task.rollout == "failed" and failed else task
     return None
 

@@ -115,7 +115,7 @@ class Scheduler:
         groups: dict[tuple[bool, str, object], list[Task]] = {}
         for id, tasks in waiting.items():
             for task in tasks:
-                if not task.node_id:
+                if not task.node_id and not self._take_over(view, task, plan, now):
                     groups.setdefault((not _has_made_room(view, task), id, _group(task)), []).append(task)
         for (_, id, _), group in sorted(groups.items(), key=lambda item: item[0][0]):
             self._place_group(view, ("service", id), group, plan, now)
@@ -162,6 +162,18 @@ class Scheduler:
             self._wait(task, no_suitable_node({refusal: 1}), ("service", task.service_id), plan, now)
         elif node is not None:
             self._assign(view, task, node, request, CONFIRMED_MESSAGE, plan, now)
+
+    def _take_over(self, view: View, task: Task, plan: Plan, now: float) -> bool:
+        """Assign the task to the node that ran its preflight, and so has its image. Returns whether it fits there."""
+        mates = view.tasks_of_slot(task) if task.rollout else ()
+        node = next((view.node(old.node_id) for old in mates if old.preflight_for == task.id), None)
+        if node is None:
+            return False
+        request = request_of(task, view, self._homes)
+        if self._refusal(request, node):
+            return False
+        self._assign(view, task, node, request, ASSIGNED_MESSAGE, plan, now)
+        return True
 
     def _refusal(self, request: Request, node: Node | None) -> Reason | None:
         return reason(Code.NODE_GONE) if node is None else reason_against(request, node, self.usage)

@@ -200,7 +200,7 @@ class Copy:
     async def prepare(self, task: Task) -> None:
         """Make the target fetch the task's image, so that the replacement task need not wait for it."""
         spec = task.spec.container
-        asked = EnsureImage(reference=spec.image, policy=spec.pull_policy, auth=task.spec.registry_auth)
+        asked = EnsureImage(reference=spec.image, policy=task.spec.pull_policy, auth=task.spec.registry_auth)
         await ask_node(self._broker, self._target, asked)
 
     async def complete(self, *, links: bool = True) -> bool:

@@ -243,7 +243,10 @@ def _from_nodes_first(reference: str, policy: str) -> bool:
 
 def absent(reference: str, policy: str) -> str:
     if policy == "build":
-        return f"no such image: {reference} is built, not pulled, and no node that can be reached has it"
+        return (
+            f"no such image: {reference} is built, not pulled, and no node that can be reached has it; deploy the "
+            "stack again to rebuild it"
+        )
     if policy == "never":
         return f"no such image: {reference} is not on this node, and pull_policy is never"
     return f"no such image: {reference}"

@@ -17,6 +17,7 @@ from node_agent.storage import mounts
 from node_agent.volumes import tree_size
 from pyswarm.errors import Invalid
 from pyswarm.objects import Task
+from pyswarm.status.standalone import is_standalone
 
 MARK = "/.dockerenv"
 """An empty file by which programs detect that they run in a container. It is not listed as a change."""
@@ -54,7 +55,7 @@ class Layers:
         """Mount the task's root file system and return its path. Raises Invalid."""
         base = self._paths.task_state(task.layer or task.id)
         merged = base / "merged"
-        if task.layer:
+        if is_standalone(task):
             self._users.setdefault(task.layer, set()).add(task.id)
         if not mounts.is_mount(merged):
             self._make(str(base), lower.stat())
@@ -62,7 +63,7 @@ class Layers:
                 mounts.mount_overlay([lower], base / "upper", base / "work", merged)
             except OSError as error:
                 raise Invalid(f"cannot mount the writable layer: {error.strerror} ({merged})") from error
-        if task.layer:
+        if is_standalone(task):
             self._sign(task, base, image_id)
         return merged
 

@@ -97,19 +97,30 @@ class TaskMounts:
             work.mounts.append(self._shared_memory(task))
         return work.mounts
 
+    def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
+        """Raise the error that `make` would raise for a bind mount. Like `make`, it creates missing source directories
+        where the mount asks for that."""
+        work = _Work(task, image, lower, {})
+        for number, mount in enumerate(task.spec.container.mounts):
+            if mount.type == "bind":
+                self._numbered_mount(work, number, mount)
+
+    def _numbered_mount(self, work: _Work, number: int, mount: Mount) -> BindMount:
+        """Prepare one mount. Errors name it by its number."""
+        where = f"mounts[{number}]"
+        target = _target(where, mount.target)
+        try:
+            return self._mount(work, mount, target)
+        except OSError as error:
+            raise Invalid(f"{where}: {mount.source or target}: {error.strerror}") from error
+        except PyswarmError as error:
+            text = str(error)
+            raise type(error)(text if text.startswith(where) else f"{where}: {text}") from error
+
     def _volume_mounts(self, work: _Work) -> None:
-        taken = set[str]()
         for number, mount in enumerate(work.task.spec.container.mounts):
-            where = f"mounts[{number}]"
-            target = _target(where, mount.target)
-            taken.add(target)
-            try:
-                work.mounts.append(self._mount(work, mount, target))
-            except OSError as error:
-                raise Invalid(f"{where}: {mount.source or target}: {error.strerror}") from error
-            except PyswarmError as error:
-                text = str(error)
-                raise type(error)(text if text.startswith(where) else f"{where}: {text}") from error
+            work.mounts.append(self._numbered_mount(work, number, mount))
+        taken = {mount.target for mount in work.mounts}
         for target in work.image.volumes:
             clean = clean_path(target)
             if clean not in taken:

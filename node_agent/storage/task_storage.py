@@ -65,6 +65,10 @@ class Storage:
         refuse_duplicates(made)
         return root, sorted(made, key=lambda mount: mount.target.count("/"))
 
+    def check_binds(self, task: Task, image: ImageConfig, lower: Path) -> None:
+        """See StoragePort."""
+        self._mounts.check_binds(task, image, lower)
+
     async def resolve_user(
         self, task: Task, image: ImageConfig, root: Path
     ) -> tuple[tuple[int, int, tuple[int, ...]], str]:

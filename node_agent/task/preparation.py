@@ -14,6 +14,7 @@ from pyswarm.concurrency import both
 from pyswarm.errors import Invalid
 from pyswarm.objects import Node, Task
 from pyswarm.specs import ContainerSpec, GenericResource
+from pyswarm.status.standalone import is_standalone
 from pyswarm.validation.templating import expand_container
 
 JOINING = ("service:", "container:")
@@ -35,9 +36,11 @@ class Preparation:
         Raises Invalid for settings that this agent does not support."""
         spec = expand_container(task, self._context.node)
         task, variables = replace(task, spec=replace(task.spec, container=spec)), ()
-        if task.layer:
+        if is_standalone(task):
             task, variables = self.linked(task)
-        refuse_unsupported(replace(task.spec.container, links=()) if task.layer else task.spec.container)
+        refuse_unsupported(
+            replace(task.spec.container, links=()) if is_standalone(task) else task.spec.container
+        )
         return task, variables
 
     def linked(self, task: Task) -> tuple[Task, Sequence[str]]:
@@ -64,8 +67,8 @@ class Preparation:
     def begun_on(self, task: Task) -> ContainerSpec:
         """Return the container spec, pinned to the image under its writable layer if that exists. The image's tag may
         have moved since the layer was created."""
-        spec = task.spec.container
-        known = self._context.storage.layer_image(task.layer) if task.layer else ""
+        spec = replace(task.spec.container, pull_policy=task.spec.pull_policy)
+        known = self._context.storage.layer_image(task.layer) if is_standalone(task) else ""
         return replace(spec, image=f"sha256:{known}", pull_policy="never") if known else spec
 
     async def with_image_mounts(self, task: Task, use: Callable[[str], None]) -> Task:

@@ -23,7 +23,7 @@ from node_agent.task.preparation import JOINING, Preparation
 from pyswarm.concurrency import first_result, run_concurrently, unbroken, until_first
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
 from pyswarm.host.limits import lacking
-from pyswarm.objects import Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
+from pyswarm.objects import PreflightResult, Reason, Task, TaskState, TaskStatus, TaskStatusUpdate, terminal
 from pyswarm.specs import ContainerSpec, Hook, ResourceRequirements
 from pyswarm.status import external, restarts, standalone
 from pyswarm.status.codes import Code
@@ -51,7 +51,8 @@ class _Failed(PyswarmError):
 
 
 class Supervisor:
-    """Supervises one task on this node. Apart from pausing, only `run` changes `status` and `container`."""
+    """Supervises one task on this node. Apart from pausing and preflight results, only `run` changes `status` and
+    `container`."""
 
     def __init__(
         self,
@@ -141,6 +142,11 @@ class Supervisor:
         if self.stopping and self._work is not None:
             self._work.cancel()
 
+    def report_preflight(self, result: PreflightResult) -> None:
+        """Report the preflight of the task's successor as part of this task's status."""
+        if not terminal(self.status.state):
+            self._set(self.status.state, preflight=result)
+
     async def run(self) -> None:
         """Drive the task from its current state to a terminal one, then clean up everything except its record."""
         while (step := self._next_step()) is not Step.CLEAN:
@@ -204,7 +210,7 @@ class Supervisor:
 
         A terminal status is only saved here, before the container that holds the exit code is removed. `_clean` reports
         it once the container, namespace and ports are gone."""
-        goes_on = state == self.status.state and changes.keys() == {"paused"}
+        goes_on = state == self.status.state and changes.keys() in ({"paused"}, {"preflight"})
         since = self.status.timestamp if goes_on else self._clock.now()
         change = replace(self.status, state=state, timestamp=since, **changes)
         status = lifecycle.advance(self.status, change)
@@ -643,7 +649,7 @@ class Supervisor:
         await attempt("release its storage", self.id, self._storage.release(self.id, keep_layer=False))
         self._launch = None
         self.image = None
-        if not self.task.layer:  # A standalone container's writable layer remains and still needs the image.
+        if not standalone.is_standalone(self.task):  # whose writable layer remains and still needs the image
             self.image_ids = ()
 
 

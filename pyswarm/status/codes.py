@@ -52,8 +52,10 @@ class Code(StrEnum):
     STOPPING = auto()
     WAITING_FOR_PREVIOUS_TASK = auto()
     PREVIOUS_TASK_FAILED = auto()
+    PREFLIGHT = auto()
 
     # Why a task failed.
+    PREFLIGHT_FAILED = auto()
     EXITED = auto()
     OOM_KILLED = auto()
     UNHEALTHY = auto()

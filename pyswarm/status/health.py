@@ -15,7 +15,16 @@ from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress, assess
 from pyswarm.status.pending_reasons import end_reason
 from pyswarm.status.reasons import node_status, reason, task_error, task_waiting
-from pyswarm.status.tasks import SELF_ENDED, WENT_WRONG, by_slot, ended_at, fits_nowhere, lost, running
+from pyswarm.status.tasks import (
+    SELF_ENDED,
+    WENT_WRONG,
+    by_slot,
+    ended_at,
+    fits_nowhere,
+    in_preflight,
+    lost,
+    running,
+)
 from pyswarm.status.up_to_date import Known
 from pyswarm.status.volume_state import failures, late
 
@@ -103,6 +112,8 @@ def of_task(task: Task, node: Node | None) -> Health:
     status = task.status
     if node is not None and node.status.state == NodeState.DOWN and not terminal(status.state):
         return Health("unhealthy", (reason(Code.NODE_DOWN),), node.status.since)
+    if in_preflight(task):
+        return Health("converging", since=status.timestamp)
     if found := task_waiting(task) or task_error(status):
         return Health("unhealthy", (found,), found.since or status.timestamp)
     stopped = task.desired_state > TaskState.RUNNING and terminal(status.state)

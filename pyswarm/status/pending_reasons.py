@@ -6,6 +6,7 @@ from pyswarm.objects import Reason, Task, TaskState
 from pyswarm.status import released, wording
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, task_error, task_waiting
+from pyswarm.status.tasks import in_preflight
 
 SLOW_STEP = 2.0
 """Seconds after which a preparation step, such as a pull, is shown with its elapsed time."""
@@ -13,6 +14,8 @@ SLOW_STEP = 2.0
 
 def blocking_reason(task: Task, now: float) -> Reason | None:
     """Return why the task failed or cannot start yet; None if nothing holds it back."""
+    if in_preflight(task):
+        return task_waiting(task)
     if task.status.err or task.status.state >= TaskState.RUNNING:
         return task_error(task.status)
     if task.waiting_for or task.not_before <= now:

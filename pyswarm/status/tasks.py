@@ -87,6 +87,11 @@ def fits_nowhere(task: Task) -> bool:
     return live(task) and task.status.state <= TaskState.PENDING and bool(task.status.err)
 
 
+def in_preflight(task: Task) -> bool:
+    """Return whether the task is about to take its predecessor's place, whose node is getting ready for it."""
+    return task.waiting_reason is not None and task.waiting_reason.code == Code.PREFLIGHT
+
+
 def lost(node: Node | None) -> bool:
     """Return whether the node is down or removed, so that its confirmations are not waited for."""
     return node is None or node.status.state == NodeState.DOWN

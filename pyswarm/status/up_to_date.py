@@ -11,6 +11,7 @@ from typing import Protocol
 
 from pyswarm.objects import Node, Service, Task
 from pyswarm.specs import PortConfig, ServiceSpec
+from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import running_since
 from pyswarm.validation.constraints import node_matches
 
@@ -97,7 +98,7 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
     """Return whether the task matches `spec`, ignoring placement. A standalone container also matches with different
     limits or networks, because its node changes those in place."""
     said = spec.task
-    if task.layer:
+    if is_standalone(task):
         wanted = said.container
         own = replace(task.spec.container, network_mode=wanted.network_mode, links=wanted.links)
         changed = replace(task.spec, resources=said.resources, networks=said.networks, container=own)
@@ -107,6 +108,7 @@ def same_work(task: Task, spec: ServiceSpec) -> bool:
         placement=said.placement,
         restart=said.restart,
         registry_auth=said.registry_auth,
+        built_image=said.built_image,
         log_driver=said.log_driver if said.log_driver is None else task.spec.log_driver,
     )
     return (

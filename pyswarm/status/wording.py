@@ -103,7 +103,9 @@ TEXT: dict[str, Template] = {
     Code.STOPPING: "being stopped",
     Code.WAITING_FOR_PREVIOUS_TASK: "waiting for the previous task to stop",
     Code.PREVIOUS_TASK_FAILED: "the previous task failed: {cause}",
+    Code.PREFLIGHT: "pulling the image and checking the mounts on {node}, while the previous task runs",
     # Tasks that failed.
+    Code.PREFLIGHT_FAILED: "on {node}: {cause}",
     Code.EXITED: "task: non-zero exit ({exit_code})",  # Docker
     Code.OOM_KILLED: "task: non-zero exit ({exit_code}): OOM killed",  # Docker
     Code.UNHEALTHY: _with("task: unhealthy container (probe exited {exit_code})", "output", ": {output}"),

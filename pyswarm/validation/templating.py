@@ -13,6 +13,7 @@ from pyswarm.docker.labels import PROJECT_LABEL
 from pyswarm.errors import FieldPath, FieldProblem, Invalid, InvalidFields, invalid_field
 from pyswarm.objects import Config, Node, NodeDescription, Secret, Task, volume_name
 from pyswarm.specs import STACK_LABEL, ContainerSpec, FileReference, Mount, Platform, ServiceSpec
+from pyswarm.status.standalone import is_standalone
 
 Functions = Mapping[str, Callable[..., str]]
 Expand = Callable[[FieldPath, str], str]
@@ -69,7 +70,7 @@ def expand_container(task: Task, node: Node) -> ContainerSpec:
     if task.slot_volumes:
         own = [replace(m, source=volume_name(task, m) or m.source) for m in spec.mounts]
         spec = replace(spec, mounts=tuple(own))
-    if task.layer or not any("{{" in text for text in _templates(spec)):
+    if is_standalone(task) or not any("{{" in text for text in _templates(spec)):
         return spec
     expand = _expander(task, node)
 

@@ -16,6 +16,7 @@ from manager.control.desired import create_service, rollback_service, update_ser
 from manager.control.retry import retry_failed
 from manager.control.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
+from manager.dispatcher.task_dependencies import preflight_successors
 from manager.orchestrator import TaskUse, reconcilers
 from manager.orchestrator.volume_replication import with_copy
 from manager.planner import Planner, Transaction
@@ -25,11 +26,13 @@ from pyswarm.api import SessionRequest
 from pyswarm.clock import SeededIds
 from pyswarm.objects import (
     Cluster,
+    Network,
     Node,
     NodeDescription,
     NodeState,
     NodeStatus,
     Object,
+    PreflightResult,
     Service,
     Task,
     TaskState,
@@ -45,7 +48,10 @@ from pyswarm.specs import (
     Driver,
     EndpointSpec,
     GenericResource,
+    IpamPool,
     Mount,
+    NetworkAttachmentSpec,
+    NetworkSpec,
     NodeSpec,
     Placement,
     PortConfig,
@@ -57,7 +63,9 @@ from pyswarm.specs import (
     UpdateConfig,
     VolumeSpec,
 )
+from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress, assess
+from pyswarm.status.reasons import reason
 from pyswarm.status.up_to_date import Known
 from pyswarm.transport.rpc import Peer
 
@@ -158,10 +166,23 @@ class Stage:
             if volumes:
                 self._change(lambda tx, volumes=volumes: [tx.put(self._copied(v)) for v in volumes])
                 continue
+            if answered := [] if self._frozen else list(self._preflights()):
+                self._put(*answered)
+                continue
             if not moved:
                 return
             self._change(lambda tx, moved=moved: [self._advance(tx, task) for task in moved])
         raise AssertionError("the tasks never come to rest")
+
+    def _preflights(self) -> Iterable[Task]:
+        """The tasks whose nodes owe a preflight result, with that result."""
+        for old in self.view.tasks():
+            for successor in preflight_successors(self.view, [old]):
+                missing = successor.spec.container.image.startswith("missing")
+                error = reason(Code.IMAGE_UNAVAILABLE, detail="no such image") if missing else None
+                result = PreflightResult(task_id=successor.id, error=error)
+                if old.status.preflight != result and self.view.is_ready(old.node_id):
+                    yield replace(old, status=replace(old.status, preflight=result))
 
     def _copied(self, volume: Volume) -> Volume:
         """A volume that moves when the next pass of its copy has come whole."""
@@ -228,7 +249,8 @@ class Stage:
                 generic=_gpus(said),
             )
             held = tuple(said["holds"].split(",")) if "holds" in said else ()
-            description = NodeDescription(hostname=name, resources=resources, volumes=held)
+            current = said.get("version") != "0.2.0"
+            description = NodeDescription(hostname=name, resources=resources, volumes=held, preflight=current)
             status = NodeStatus(state=NodeState.READY, since=self.now)
             self._put(Node(id=name, spec=NodeSpec(labels=labels), description=description, status=status))
 
@@ -303,6 +325,10 @@ class Stage:
             rebalance=said.get("rebalance", cluster.spec.rebalance),  # type: ignore[arg-type]
         )
         self._put(replace(cluster, spec=spec))
+
+    def do_network(self, names: list[str], said: Mapping[str, str]) -> None:
+        """Create the network `net`, on which services have their fixed addresses."""
+        self._put(Network(id="net", spec=NetworkSpec(name="net", ipam=(IpamPool(subnet=said["subnet"]),))))
 
     def do_create(self, names: list[str], said: Mapping[str, str]) -> None:
         for name in names:
@@ -570,6 +596,10 @@ def _set_rest(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
     if key == "host_port":
         port = PortConfig(target_port=80, published_port=int(value), publish_mode="host")
         return replace(spec, endpoint=EndpointSpec(ports=(port,)))
+    if key in ("address", "mac"):
+        wish = NetworkAttachmentSpec(target="net")
+        wish = replace(wish, addresses=(value,)) if key == "address" else replace(wish, mac_address=value)
+        return replace(spec, task=replace(task, networks=(wish,)))
     if key == "rebalance":
         return replace(spec, rebalance=value)
     if key in ("volume", "reads"):

@@ -31,12 +31,15 @@ from pyswarm.errors import NotFound, PyswarmError, Unavailable
 from pyswarm.objects import (
     Assignments,
     NodeDescription,
+    PreflightResult,
     Task,
     TaskState,
     TaskStatus,
     TaskStatusUpdate,
     terminal,
 )
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
 from pyswarm.transport.rpc import Peer
 
 T = TypeVar("T")
@@ -279,6 +282,22 @@ class Agent:
             else:
                 held.task = task
                 held.news.set()
+        for successor in assignments.successors:
+            old = next(self.held[task.id] for task in told.values() if task.preflight_for == successor.id)
+            self._preflight(old, successor)
+
+    def _preflight(self, old: Held, successor: Task) -> None:
+        """Answer after a pull that takes half a second."""
+        image = successor.spec.container.image.partition(":")[0]
+        error = reason(Code.IMAGE_UNAVAILABLE, detail="no such image") if image == "missing" else None
+
+        def answer() -> None:
+            asked = self.held.get(old.task.id) is old and old.task.preflight_for == successor.id
+            if asked and not terminal(old.status.state):
+                self._set(old, preflight=PreflightResult(task_id=successor.id, error=error))
+
+        if image != "stuck":
+            asyncio.get_running_loop().call_later(0.5, answer)
 
     def _set(self, held: Held, **changes: object) -> None:
         now = self._clock.now()

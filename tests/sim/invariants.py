@@ -16,6 +16,7 @@ from pyswarm.objects import (
     Node,
     NodeState,
     Object,
+    PreflightResult,
     Service,
     Task,
     TaskState,
@@ -23,7 +24,7 @@ from pyswarm.objects import (
     alive,
     volume_name,
 )
-from pyswarm.specs import Resources, update_config
+from pyswarm.specs import update_config
 from pyswarm.validation.constraints import node_matches
 
 STOP_TIMEOUT = 60.0
@@ -471,26 +472,21 @@ def _updates(before: World, after: World, changed: Mapping[str, tuple[Object | N
                 f"{len(waiting)} slots of {service.spec.name} wait for the update, {config.parallelism} may",
             )
         for old in alone:
-            _successor_is_prepared(old, mates, before)
+            _successor_is_prepared(old, mates)
         if config.order == "start-first" and status.stop_first is None:
             raise Violated(
                 f"start-first stopped a task with no successor running: {[show(t) for t in alone]}"
             )
 
 
-def _successor_is_prepared(old: Task, mates: list[Task], before: World) -> None:
-    """An update stops a running task only when its successor is prepared on its node, or may have found no room next
-    to it: it had no node before this commit, or asks for something scarce."""
+def _successor_is_prepared(old: Task, mates: list[Task]) -> None:
+    """An update stops a running task only when its successor is prepared on its node, or has passed its preflight on
+    the old task's node."""
     successors = [t for t in mates if live(t) and slot_of(t) == slot_of(old) and t.rollout != "moving"]
     for task in successors:
-        unplaced = before.tasks.get(task.id, task).status.state < TaskState.ASSIGNED
-        scarce = (
-            task.spec.resources.reservations != Resources()
-            or task.spec.placement.max_replicas
-            or any(port.publish_mode == "host" for port in task.endpoint.ports)
-        )
         prepared = task.status.state >= TaskState.READY
-        require(prepared or unplaced or bool(scarce), "{} was stopped for the unprepared {}", old, task)
+        passed = old.status.preflight == PreflightResult(task_id=task.id)
+        require(prepared or passed, "{} was stopped for the unprepared {}", old, task)
 
 
 def _nothing_stops_for_nothing(

@@ -20,7 +20,8 @@ from manager.orchestrator import (
     constraints,
     cron,
     global_,
-    jobs,
+    jobs_state,
+    preflight,
     reaper,
     replicated,
     services,
@@ -139,6 +140,7 @@ MUTANTS: dict[str, Bug] = {
     "stop-first stops the old task before the new one has its image": _set(
         update, "_prepares_early", _always(False)
     ),
+    "an update makes room before the new task has its image": _set(preflight, "passed", _always(True)),
     "an update does not see its failures": _both(
         _set(update, "failed_rollout", _always(False)),
         _set(update, "_stuck", _always([])),
@@ -148,7 +150,7 @@ MUTANTS: dict[str, Bug] = {
     "running tasks are reaped": _set(reaper, "reapable", _almost_anything),
     "history is kept for ever": _set(reaper, "_reap_slot", _always([])),
     "a removed service's tasks are left": _set(reaper, "_dismiss_service", _always([])),
-    "a job forgets the slots that wait for their delay": _set(jobs, "delayed", _always(False)),
+    "a job forgets the slots that wait for their delay": _set(jobs_state, "_delayed", _always(False)),
     "global services stay where they do not fit any more": _set(global_, "keeps_tasks", _always(True)),
     "a returning node is not noticed": _set(services, "_keys_of_node", _always([])),
     "a new leader looks at nothing": _set(services.ServiceOrchestrator, "everything", _always([])),

@@ -29,6 +29,7 @@ from pyswarm.objects import (
     NetworkTable,
     Node,
     NodeDescription,
+    PreflightResult,
     Secret,
     Task,
     TaskState,
@@ -346,6 +347,42 @@ async def test_a_stop_breaks_off_a_pull(bench: Bench) -> None:
         await worker.apply(delta(task(desired=S.SHUTDOWN)))
         await bench.reaches("t1", S.SHUTDOWN)
         assert "t1" not in bench.machine.started_in_all
+
+
+async def test_a_preflight_pulls_the_successors_image_while_the_task_runs(bench: Bench) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(task()))
+        before = await bench.reaches("t1", S.RUNNING)
+        await worker.apply(delta(replace(task(), preflight_for="t2"), successors=(task("t2", "slow"),)))
+        await bench.until(lambda: bench.happened("ensure slow "))
+        assert bench.last("t1") == before
+        bench.machine.pull_gate.set()
+        await bench.until(lambda: bench.last("t1").preflight is not None)
+        assert bench.last("t1") == replace(before, preflight=PreflightResult(task_id="t2"))
+        assert list(worker.tasks()) == ["t1"]
+
+
+async def test_a_newer_preflight_replaces_an_unfinished_one_and_reports_its_error(bench: Bench) -> None:
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(task(), preflight_for="t2"), successors=(task("t2", "slow"),)))
+        await bench.reaches("t1", S.RUNNING)
+        await worker.apply(delta(replace(task(), preflight_for="t3"), successors=(task("t3", "missing"),)))
+        bench.machine.pull_gate.set()
+        await bench.until(lambda: bench.last("t1").preflight is not None)
+        results = {each.preflight for each in bench.reports["t1"] if each.preflight}
+        assert [(each.task_id, str(each.error)) for each in results] == [
+            ("t3", "cannot pull image missing: manifest unknown")
+        ]
+        assert bench.last("t1").state == S.RUNNING
+
+
+@pytest.mark.parametrize(("image", "policy"), [("site:1@sha256:a", "build"), ("nginx:1@sha256:a", "")])
+async def test_an_image_that_a_deploy_built_is_not_pulled(bench: Bench, image: str, policy: str) -> None:
+    plain = task(image=image)
+    async with bench.agent() as worker:
+        await worker.apply(full(replace(plain, spec=replace(plain.spec, built_image="site:1"))))
+        await bench.reaches("t1", S.RUNNING)
+        assert bench.happened(f"ensure {image} {policy}")
 
 
 async def test_a_slow_pull_is_shown(bench: Bench) -> None:

@@ -23,7 +23,7 @@ export const wanted = (task) => ["running", "ready", "complete"].includes(wanted
 export function conditionOf(task) {
   const state = stateOf(task);
   const status = task.status ?? {};
-  const why = status.err || task.waiting_for || "";
+  const why = task.waiting_for || status.err || "";
   const node = cluster.get("node", task.node_id);
   if (alive(task) && node && stateOfNode(node) === "down") return { tone: "idle", word: "unreachable", why: "its node is down" };
   if (state === "running") {
@@ -36,7 +36,7 @@ export function conditionOf(task) {
   if (["failed", "rejected", "orphaned"].includes(state)) return { tone: "bad", word: state, why: why || (status.exit_code !== undefined ? `exit code ${status.exit_code}` : "") };
   if (state === "complete") return { tone: "idle", word: "completed", why };
   if (!alive(task)) return { tone: "idle", word: state === "shutdown" ? "stopped" : state, why };
-  if (["new", "pending"].includes(state) && status.err) return { tone: "bad", word: "pending", why };
+  if (["new", "pending"].includes(state) && status.err && !task.waiting_for) return { tone: "bad", word: "pending", why };
   const delay = (task.not_before ?? 0) - cluster.now();
   if (delay > 0 && wanted(task)) {
     const failures = task.backoff > 1 ? `, after ${task.backoff} failures in a row` : "";

@@ -27,6 +27,7 @@ from pyswarm.status.tasks import (
     by_slot,
     fits_nowhere,
     holds_resources,
+    in_preflight,
     is_global,
     is_job,
     live,
@@ -237,7 +238,7 @@ def _lagging(look: _Look, slot: Sequence[Task]) -> Lagging:
     cause = pending_reason(task, look.now) or _holds_back(look, slot, task, needs)
     if cause is not None and cause.code == Code.RESTART_DELAY:
         cause = restart_delay(task, look.now, _previous_error(slot, task))
-    troubled = bool(task.status.err) or _tries_again(task, former, look.now)
+    troubled = (bool(task.status.err) and not in_preflight(task)) or _tries_again(task, former, look.now)
     return Lagging(
         _name(task), task.status.state.name.lower(), str(cause or ""), task.id, needs, troubled, cause
     )
@@ -250,7 +251,7 @@ def _tries_again(task: Task, former: Task | None, now: float) -> bool:
 
 
 def _needs(service: Service, task: Task) -> Needs:
-    if not live(task):
+    if not live(task) or in_preflight(task):
         return ""
     if fits_nowhere(task):
         return "place"
@@ -280,8 +281,9 @@ def _holds_back(look: _Look, slot: Sequence[Task], task: Task, needs: Needs) -> 
 
 
 def _previous_error(slot: Sequence[Task], task: Task) -> Reason | None:
-    """Return the most recent error among the slot's other tasks."""
-    return next((task_error(other.status) for other in slot if other.status.err and other is not task), None)
+    """Return the most recent error among the slot's other tasks with the same spec."""
+    failed = (other for other in slot if other.status.err and other is not task)
+    return next((task_error(other.status) for other in failed if other.spec == task.spec), None)
 
 
 def _notes(look: _Look) -> Iterable[str]:

@@ -1,0 +1,50 @@
+"""Has a node check a successor that can be placed only once its predecessor has stopped. Pure.
+
+A successor that needs the old task's host port, reservation or address has no node yet, so it cannot be prepared like
+other tasks. Instead, the update sets `preflight_for` on the old task. That task's node pulls the successor's images,
+checks its bind mounts, and reports the result in the old task's status. The old task is stopped only after a success.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.orchestrator.slots import ServiceContext, Slot
+from pyswarm.objects import Reason, Task, TaskState
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error, with_waiting
+from pyswarm.status.tasks import in_preflight
+
+
+def passed(context: ServiceContext, slot: Slot, old: Task, successor: Task) -> bool:
+    """Return whether the old task's node is ready for the successor. If it is not, request the preflight, or reject the
+    successor if the preflight has failed."""
+    node = context.view.node(old.node_id)
+    if node is None or not node.description.preflight:
+        return True
+    name, result = context.view.hostname(node.id), old.status.preflight
+    if result is None or result.task_id != successor.id:
+        if old.preflight_for != successor.id:
+            context.put(slot, replace(old, preflight_for=successor.id))
+        if not in_preflight(successor):
+            context.put(slot, with_waiting(successor, reason(Code.PREFLIGHT, node=name), context.now))
+        return False
+    if result.error is not None:
+        _reject(context, slot, successor, reason(Code.PREFLIGHT_FAILED, result.error, node=name))
+    return result.error is None
+
+
+def suspend(context: ServiceContext, slot: Slot, successor: Task) -> None:
+    """Stop showing the successor as being prepared, because it cannot take its predecessor's place now."""
+    if in_preflight(successor):
+        context.put(slot, with_waiting(successor, None))
+
+
+def failed(task: Task) -> bool:
+    """Return whether the task was rejected by its preflight, and so has cost no downtime."""
+    return task.status.reason is not None and task.status.reason.code == Code.PREFLIGHT_FAILED
+
+
+def _reject(context: ServiceContext, slot: Slot, successor: Task, why: Reason) -> None:
+    status = replace(successor.status, state=TaskState.REJECTED, timestamp=context.now, message="preflight")
+    context.put(slot, replace(with_waiting(successor, None), status=with_error(status, why, context.now)))
