@@ -402,22 +402,27 @@ def _ready_to_switch(context: ServiceContext, slot: Slot, task: Task) -> bool:
     """Return whether only the slot's old task keeps this one from starting."""
     prepared = task.desired_state == task.status.state == TaskState.READY
     due = task.not_before <= context.now and not context.waiting_for
-    if not (prepared and due and blocked_by(context, slot, task)):
-        return False
-    # The task's node may have been paused since. If the task then failed, no node might accept its successor.
+    return prepared and due and bool(blocked_by(context, slot, task))
+
+
+def _irreplaceable(context: ServiceContext, slot: Slot, task: Task) -> bool:
+    """Return whether no node would accept a successor if the task failed, because its own has been paused since."""
     node = context.view.node(task.node_id)
     accepted = is_global(context.service) or (node is not None and takes_new_tasks(node, context.service))
-    if accepted or not CapacityCheck(context).without(slot):
-        return True
-    context.wake_at(context.service_key, context.now + LOOK)
-    return False
+    return not accepted and CapacityCheck(context).without(slot) is not None
 
 
 def _switch_over(context: ServiceContext, slots: Sequence[Slot]) -> None:
-    """Stop each old task whose stop-first successor is prepared. The successor starts when the old task has exited."""
+    """Stop each old task whose stop-first successor is prepared. The successor starts when the old task has exited.
+
+    An irreplaceable successor is withdrawn instead, so that the update waits for a node and reports that."""
     for slot in slots:
         task = next((each for each in slot.live if _ready_to_switch(context, slot, each)), None)
-        if task is not None:
+        if task is None:
+            continue
+        if _irreplaceable(context, slot, task):
+            context.say(slot, task, TaskState.SHUTDOWN)
+        else:
             _stop_for(context, slot, task, blocked_by(context, slot, task))
 
 

@@ -484,7 +484,7 @@ class NetworkAttachmentSpec(_message.Message):
     def __init__(self, target: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., addresses: _Optional[_Iterable[str]] = ..., driver_opts: _Optional[_Mapping[str, str]] = ..., mac_address: _Optional[str] = ..., priority: _Optional[int] = ..., gw_priority: _Optional[int] = ..., interface_name: _Optional[str] = ..., link_local: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class TaskSpec(_message.Message):
-    __slots__ = ("container", "resources", "restart", "placement", "networks", "log_driver", "force_update", "runtime", "registry_auth")
+    __slots__ = ("container", "resources", "restart", "placement", "networks", "log_driver", "force_update", "runtime", "registry_auth", "built_image")
     CONTAINER_FIELD_NUMBER: _ClassVar[int]
     RESOURCES_FIELD_NUMBER: _ClassVar[int]
     RESTART_FIELD_NUMBER: _ClassVar[int]
@@ -494,6 +494,7 @@ class TaskSpec(_message.Message):
     FORCE_UPDATE_FIELD_NUMBER: _ClassVar[int]
     RUNTIME_FIELD_NUMBER: _ClassVar[int]
     REGISTRY_AUTH_FIELD_NUMBER: _ClassVar[int]
+    BUILT_IMAGE_FIELD_NUMBER: _ClassVar[int]
     container: ContainerSpec
     resources: ResourceRequirements
     restart: RestartPolicy
@@ -503,7 +504,8 @@ class TaskSpec(_message.Message):
     force_update: int
     runtime: str
     registry_auth: str
-    def __init__(self, container: _Optional[_Union[ContainerSpec, _Mapping]] = ..., resources: _Optional[_Union[ResourceRequirements, _Mapping]] = ..., restart: _Optional[_Union[RestartPolicy, _Mapping]] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachmentSpec, _Mapping]]] = ..., log_driver: _Optional[_Union[Driver, _Mapping]] = ..., force_update: _Optional[int] = ..., runtime: _Optional[str] = ..., registry_auth: _Optional[str] = ...) -> None: ...
+    built_image: str
+    def __init__(self, container: _Optional[_Union[ContainerSpec, _Mapping]] = ..., resources: _Optional[_Union[ResourceRequirements, _Mapping]] = ..., restart: _Optional[_Union[RestartPolicy, _Mapping]] = ..., placement: _Optional[_Union[Placement, _Mapping]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachmentSpec, _Mapping]]] = ..., log_driver: _Optional[_Union[Driver, _Mapping]] = ..., force_update: _Optional[int] = ..., runtime: _Optional[str] = ..., registry_auth: _Optional[str] = ..., built_image: _Optional[str] = ...) -> None: ...
 
 class ServiceMode(_message.Message):
     __slots__ = ("kind", "replicas", "max_concurrent", "total_completions")
@@ -1003,7 +1005,7 @@ class Finding(_message.Message):
     def __init__(self, check: _Optional[str] = ..., text: _Optional[str] = ..., remedy: _Optional[str] = ..., severe: _Optional[bool] = ...) -> None: ...
 
 class NodeDescription(_message.Message):
-    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes")
+    __slots__ = ("hostname", "platform", "resources", "engine_version", "engine_labels", "plugins", "root_ca", "store_roots", "certificate_issuer", "kernel", "os_name", "cgroup", "wireguard_key", "devices", "subnets", "findings", "volumes", "volume_filesystem", "volume_reflinks", "docker_socket", "inherited_volumes", "preflight")
     class EngineLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1039,6 +1041,7 @@ class NodeDescription(_message.Message):
     VOLUME_REFLINKS_FIELD_NUMBER: _ClassVar[int]
     DOCKER_SOCKET_FIELD_NUMBER: _ClassVar[int]
     INHERITED_VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    PREFLIGHT_FIELD_NUMBER: _ClassVar[int]
     hostname: str
     platform: Platform
     resources: Resources
@@ -1060,7 +1063,8 @@ class NodeDescription(_message.Message):
     volume_reflinks: bool
     docker_socket: bool
     inherited_volumes: _containers.ScalarMap[str, str]
-    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    preflight: bool
+    def __init__(self, hostname: _Optional[str] = ..., platform: _Optional[_Union[Platform, _Mapping]] = ..., resources: _Optional[_Union[Resources, _Mapping]] = ..., engine_version: _Optional[str] = ..., engine_labels: _Optional[_Mapping[str, str]] = ..., plugins: _Optional[_Iterable[str]] = ..., root_ca: _Optional[str] = ..., store_roots: _Optional[str] = ..., certificate_issuer: _Optional[str] = ..., kernel: _Optional[str] = ..., os_name: _Optional[str] = ..., cgroup: _Optional[str] = ..., wireguard_key: _Optional[str] = ..., devices: _Optional[_Iterable[str]] = ..., subnets: _Optional[_Iterable[str]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_filesystem: _Optional[str] = ..., volume_reflinks: _Optional[bool] = ..., docker_socket: _Optional[bool] = ..., inherited_volumes: _Optional[_Mapping[str, str]] = ..., preflight: _Optional[bool] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
     __slots__ = ("state", "message", "addr", "since", "restarting_since", "answers", "reason")
@@ -1232,8 +1236,16 @@ class NetworkAttachment(_message.Message):
     mac_address: str
     def __init__(self, network_id: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ..., aliases: _Optional[_Iterable[str]] = ..., mac_address: _Optional[str] = ...) -> None: ...
 
+class PreflightResult(_message.Message):
+    __slots__ = ("task_id", "error")
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    task_id: str
+    error: Reason
+    def __init__(self, task_id: _Optional[str] = ..., error: _Optional[_Union[Reason, _Mapping]] = ...) -> None: ...
+
 class TaskStatus(_message.Message):
-    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports")
+    __slots__ = ("state", "timestamp", "message", "err", "container_id", "pid", "exit_code", "oom_killed", "health", "ports", "started_at", "finished_at", "running_since", "offline_restarts", "paused", "image_id", "reason", "image_volumes", "image_ports", "preflight")
     STATE_FIELD_NUMBER: _ClassVar[int]
     TIMESTAMP_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -1253,6 +1265,7 @@ class TaskStatus(_message.Message):
     REASON_FIELD_NUMBER: _ClassVar[int]
     IMAGE_VOLUMES_FIELD_NUMBER: _ClassVar[int]
     IMAGE_PORTS_FIELD_NUMBER: _ClassVar[int]
+    PREFLIGHT_FIELD_NUMBER: _ClassVar[int]
     state: TaskState
     timestamp: float
     message: str
@@ -1272,10 +1285,11 @@ class TaskStatus(_message.Message):
     reason: Reason
     image_volumes: _containers.RepeatedScalarFieldContainer[str]
     image_ports: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ...) -> None: ...
+    preflight: PreflightResult
+    def __init__(self, state: _Optional[_Union[TaskState, str]] = ..., timestamp: _Optional[float] = ..., message: _Optional[str] = ..., err: _Optional[str] = ..., container_id: _Optional[str] = ..., pid: _Optional[int] = ..., exit_code: _Optional[int] = ..., oom_killed: _Optional[bool] = ..., health: _Optional[str] = ..., ports: _Optional[_Iterable[_Union[PortConfig, _Mapping]]] = ..., started_at: _Optional[float] = ..., finished_at: _Optional[float] = ..., running_since: _Optional[float] = ..., offline_restarts: _Optional[int] = ..., paused: _Optional[bool] = ..., image_id: _Optional[str] = ..., reason: _Optional[_Union[Reason, _Mapping]] = ..., image_volumes: _Optional[_Iterable[str]] = ..., image_ports: _Optional[_Iterable[int]] = ..., preflight: _Optional[_Union[PreflightResult, _Mapping]] = ...) -> None: ...
 
 class Task(_message.Message):
-    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied")
+    __slots__ = ("id", "meta", "service_id", "slot", "node_id", "spec", "spec_version", "service_name", "service_labels", "endpoint", "status", "desired_state", "networks", "assigned_generic", "job_iteration", "not_before", "restarts", "window_start", "window_restarts", "waiting_for", "slot_volumes", "backoff", "layer", "evicted", "rollout", "waiting_reason", "failing_since", "proxied", "preflight_for")
     class ServiceLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1311,6 +1325,7 @@ class Task(_message.Message):
     WAITING_REASON_FIELD_NUMBER: _ClassVar[int]
     FAILING_SINCE_FIELD_NUMBER: _ClassVar[int]
     PROXIED_FIELD_NUMBER: _ClassVar[int]
+    PREFLIGHT_FOR_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     service_id: str
@@ -1339,7 +1354,8 @@ class Task(_message.Message):
     waiting_reason: Reason
     failing_since: float
     proxied: bool
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ...) -> None: ...
+    preflight_for: str
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., service_id: _Optional[str] = ..., slot: _Optional[int] = ..., node_id: _Optional[str] = ..., spec: _Optional[_Union[TaskSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., service_name: _Optional[str] = ..., service_labels: _Optional[_Mapping[str, str]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., status: _Optional[_Union[TaskStatus, _Mapping]] = ..., desired_state: _Optional[_Union[TaskState, str]] = ..., networks: _Optional[_Iterable[_Union[NetworkAttachment, _Mapping]]] = ..., assigned_generic: _Optional[_Iterable[_Union[GenericResource, _Mapping]]] = ..., job_iteration: _Optional[int] = ..., not_before: _Optional[float] = ..., restarts: _Optional[int] = ..., window_start: _Optional[float] = ..., window_restarts: _Optional[int] = ..., waiting_for: _Optional[str] = ..., slot_volumes: _Optional[bool] = ..., backoff: _Optional[int] = ..., layer: _Optional[str] = ..., evicted: _Optional[bool] = ..., rollout: _Optional[str] = ..., waiting_reason: _Optional[_Union[Reason, _Mapping]] = ..., failing_since: _Optional[float] = ..., proxied: _Optional[bool] = ..., preflight_for: _Optional[str] = ...) -> None: ...
 
 class AllocatedPool(_message.Message):
     __slots__ = ("subnet", "gateway")
@@ -1918,7 +1934,7 @@ class ProxyReport(_message.Message):
     def __init__(self, challenges: _Optional[_Iterable[str]] = ..., problems: _Optional[_Iterable[_Union[Reason, _Mapping]]] = ..., routes: _Optional[_Iterable[_Union[RouteTraffic, _Mapping]]] = ..., tasks: _Optional[_Iterable[_Union[TaskTraffic, _Mapping]]] = ..., node_id: _Optional[str] = ..., certificates: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Assignments(_message.Message):
-    __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy")
+    __slots__ = ("complete", "sequence", "tasks", "secrets", "configs", "networks", "volumes", "ingress", "network_changes", "ingress_changes", "removed_tasks", "removed_secrets", "removed_configs", "removed_networks", "removed_volumes", "acknowledge", "released", "proxy", "successors")
     COMPLETE_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TASKS_FIELD_NUMBER: _ClassVar[int]
@@ -1937,6 +1953,7 @@ class Assignments(_message.Message):
     ACKNOWLEDGE_FIELD_NUMBER: _ClassVar[int]
     RELEASED_FIELD_NUMBER: _ClassVar[int]
     PROXY_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSORS_FIELD_NUMBER: _ClassVar[int]
     complete: bool
     sequence: int
     tasks: _containers.RepeatedCompositeFieldContainer[Task]
@@ -1955,7 +1972,8 @@ class Assignments(_message.Message):
     acknowledge: int
     released: _containers.RepeatedScalarFieldContainer[str]
     proxy: ProxyTable
-    def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ..., proxy: _Optional[_Union[ProxyTable, _Mapping]] = ...) -> None: ...
+    successors: _containers.RepeatedCompositeFieldContainer[Task]
+    def __init__(self, complete: _Optional[bool] = ..., sequence: _Optional[int] = ..., tasks: _Optional[_Iterable[_Union[Task, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[Config, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[NetworkTable, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[Volume, _Mapping]]] = ..., ingress: _Optional[_Union[IngressPortList, _Mapping]] = ..., network_changes: _Optional[_Iterable[_Union[NetworkChange, _Mapping]]] = ..., ingress_changes: _Optional[_Iterable[_Union[IngressChange, _Mapping]]] = ..., removed_tasks: _Optional[_Iterable[str]] = ..., removed_secrets: _Optional[_Iterable[str]] = ..., removed_configs: _Optional[_Iterable[str]] = ..., removed_networks: _Optional[_Iterable[str]] = ..., removed_volumes: _Optional[_Iterable[str]] = ..., acknowledge: _Optional[int] = ..., released: _Optional[_Iterable[str]] = ..., proxy: _Optional[_Union[ProxyTable, _Mapping]] = ..., successors: _Optional[_Iterable[_Union[Task, _Mapping]]] = ...) -> None: ...
 
 class StringList(_message.Message):
     __slots__ = ("values",)
