@@ -1,8 +1,8 @@
 """In-memory fakes of the worker's dependencies: containers, images, storage and network.
 
-`Machine` is what outlives an agent; several agents in a row may be put over the same one. What a container
-does is told by the test (`machine.exit(task_id, code)`), or by its image's name: `job` exits with 0 at once,
-`crash` with 1, `deaf` ignores every signal but SIGKILL.
+`Machine` holds the state that outlives an agent, so successive agents can share one. A container is controlled by the
+test (`machine.exit(task_id, code)`), or by its image's name: `job` exits with 0 at once, `crash` with 1, `deaf` ignores
+every signal but SIGKILL.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class Machine:
         self.network_gate.set()
 
     def exit(self, task_id: str, code: int, *, oom: bool = False) -> None:
-        """The container's process ends."""
+        """Make the container's process exit."""
         container = self.containers[task_id]
         if container.ended is None:
             container.ended = Exit(code=code, oom_killed=oom, finished_at=1.0)

@@ -1,7 +1,7 @@
 """Assigns each test process its own place for real clusters (a lane), so that several can run in parallel.
 
-The processes of one run (pytest-xdist's workers) take a lane each, from `PYSWARM_LANE` on (0 if that is not set):
-ports, subnets and names of their own. So a second run beside it wants a number a few lanes further.
+The processes of one run (pytest-xdist's workers) take a lane each, starting at `PYSWARM_LANE` (default 0). Each lane
+has its own ports, subnets and names. A second, concurrent run must therefore start a few lanes higher.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ _worker = os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")
 LANE = (int(os.environ.get("PYSWARM_LANE", "0")) + int(_worker)) % LANES
 
 FIRST_PORT = 21000 + 900 * LANE
-"""One-node clusters take ten ports each from here on; the last lane ends below the ports that the kernel gives away."""
+"""One-node clusters take ten ports each from here on; the last lane ends below the kernel's ephemeral ports."""
 
 
 def lab(letter: str) -> tuple[str, str]:

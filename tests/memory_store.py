@@ -77,7 +77,7 @@ class MemoryServer:
         self._announce()
 
     def expire(self, candidate: str) -> None:
-        """End the leases of a candidate now, as if etcd had not heard of it in time."""
+        """End the leases of a candidate now, as if it had not renewed them in time."""
         for entry in [c for c in self._candidates if c.name == candidate]:
             self.remove(entry)
 
@@ -175,7 +175,7 @@ class MemoryServer:
         news.set()
 
     def poke(self) -> None:
-        """Let everyone who waits look again."""
+        """Wake all waiters."""
         self._announce()
 
     @property
@@ -212,7 +212,7 @@ class MemoryStore:
     # -------------------------------------------------------------------------------- for tests to turn
 
     def cut(self) -> None:
-        """Lose the connection: calls fail, watches stand still, and leases run out after their time."""
+        """Lose the connection: calls fail, watches stall, and leases run out after their time."""
         self._cut = True
         loop = asyncio.get_running_loop()
         for entry in self._mine:
@@ -220,7 +220,7 @@ class MemoryStore:
         self.server.poke()
 
     def heal(self) -> None:
-        """Have the connection back; watches go on where they stood."""
+        """Restore the connection; watches resume where they stopped."""
         self._cut = False
         for entry in self._mine:
             if entry.expiry is not None:
@@ -243,7 +243,7 @@ class MemoryStore:
         return not self._cut and not self.server.down
 
     async def _travel(self) -> None:
-        """One way between manager and store. Raises Unavailable if there is none."""
+        """Simulate one trip between manager and store. Raises Unavailable if the connection is lost."""
         await asyncio.sleep(self.latency() if self.latency is not None else 0)
         if not self._reachable:
             raise Unavailable("the store cannot be reached")
@@ -308,7 +308,7 @@ class MemoryStore:
             self._leave(entry)
 
     async def _win(self, candidate: str, ttl: float) -> _Candidate:
-        """Queue, and queue anew when the lease ran out meanwhile, until the candidate is first."""
+        """Wait until the candidate is first in the election queue, rejoining it whenever its lease expires."""
         while True:
             await self._until(lambda: self._reachable)
             entry = self.server.enlist(candidate, ttl)

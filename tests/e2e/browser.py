@@ -1,7 +1,7 @@
 """Runs Chromium and the web UI of `pyswarm ui` on a private loopback interface.
 
-A browser breaks off what it loads whenever an interface of its machine changes, and beside other tests they change all
-the time. The page's server needs the manager's local socket alone.
+A browser aborts its requests whenever a network interface of its machine changes, which parallel tests cause all the
+time. The web UI's server needs only the manager's local socket.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ import pytest
 from playwright.sync_api import ConsoleMessage, Page, expect, sync_playwright
 
 PATIENCE = 30_000
-"""Milliseconds that the page has for what a test waits for."""
+"""How long a test waits for the web UI, in milliseconds."""
 WIDTH, HEIGHT = 1280, 800
 BROWSERS = ("chromium", "google-chrome-stable")
 
 
 @contextmanager
 def looking(environment: Mapping[str, str], directory: Path) -> Iterator[Page]:
-    """A browser that has opened the page of the cluster that the `environment` names. What goes wrong in the page, or
-    is refused by its policy, is the test's failure."""
+    """A browser that shows the web UI of the cluster that `environment` names. A JavaScript error or a violation of the
+    content security policy fails the test."""
     browser = next(filter(None, map(shutil.which, BROWSERS)), None)
     if browser is None and "ubuntu" in Path("/etc/os-release").read_text().lower():
         pytest.skip("Ubuntu packages no browser that a test can drive: install google-chrome-stable")
@@ -59,7 +59,7 @@ def _is_wrong(said: ConsoleMessage) -> bool:
 
 @contextmanager
 def _namespace() -> Iterator[list[str]]:
-    """A network with nothing but loopback; the words that run a command in it."""
+    """Create a network namespace with only loopback, and yield the command prefix that enters it."""
     command = "ip link set lo up && echo up && exec sleep infinity"
     with subprocess.Popen(["unshare", "--net", "sh", "-c", command], stdout=subprocess.PIPE) as holder:
         assert holder.stdout is not None and holder.stdout.readline() == b"up\n"
@@ -71,7 +71,7 @@ def _namespace() -> Iterator[list[str]]:
 
 @contextmanager
 def _served(inside: list[str], environment: Mapping[str, str]) -> Iterator[str]:
-    """`pyswarm ui`; the address that it prints. It ends as Ctrl-C has it."""
+    """Run `pyswarm ui`, yield the address that it prints, and stop it as Ctrl-C would."""
     command = [*inside, sys.executable, "-m", "cli.main", "ui", "--no-open"]
     env = {**os.environ, **environment}
     with subprocess.Popen(

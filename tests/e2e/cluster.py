@@ -31,8 +31,8 @@ DEADLINE = 120.0
 
 
 def until(condition: Callable[[], T | None], what: str, seconds: float = DEADLINE) -> T:
-    """Wait for a condition; its value, or an assertion error that says what never happened. A cluster that refuses at
-    the moment, to us or to the command line, counts as not yet."""
+    """Wait for a condition and return its value, or fail with its description. An error from the API or the command
+    line counts as "not yet"."""
     end = time.monotonic() + seconds
     reason = ""
     while time.monotonic() < end:
@@ -47,7 +47,7 @@ def until(condition: Callable[[], T | None], what: str, seconds: float = DEADLIN
 
 
 class Cluster:
-    """One node. `cli` runs the command line as people do; the rest looks behind it."""
+    """One node. `cli` runs the command line as a user would; the other methods inspect the node directly."""
 
     def __init__(self, directory: Path) -> None:
         base = next(_numbers)
@@ -85,7 +85,7 @@ class Cluster:
         return {**os.environ, "PYSWARM_STATE_DIR": str(self.state), "PYSWARM_RUN_DIR": str(self.run)}
 
     def cli(self, *arguments: str, ok: bool = True, input: str = "", cwd: Path | None = None) -> str:
-        """Run `pyswarm ARGUMENTS`; its standard output. With `ok` a failure is the test's."""
+        """Run `pyswarm ARGUMENTS` and return its standard output. With `ok`, a failure fails the test."""
         result = self.run_cli(*arguments, input=input, cwd=cwd)
         if ok and result.returncode:
             raise AssertionError(
@@ -134,7 +134,7 @@ class Cluster:
         return self.ask(lambda client: client.get(Service, name))  # type: ignore[return-value]
 
     def wait_running(self, service: str, count: int, seconds: float = DEADLINE) -> list[Task]:
-        """Wait until exactly `count` tasks run and none else is meant to; returns them by slot."""
+        """Wait until exactly `count` tasks run and no other is meant to run. Returns them by slot."""
 
         def settled() -> list[Task] | None:
             wanted = [t for t in self.tasks(service) if t.desired_state <= TaskState.RUNNING]
@@ -166,7 +166,7 @@ class Cluster:
     # ------------------------------------------------------------------------------ behind it
 
     def pid(self, daemon_name: str) -> int:
-        """Of supervisor, manager, agent or etcd."""
+        """Return the pid of the supervisor, manager, agent or etcd."""
         if daemon_name == "etcd":
             found = [p for p, a in processes(f"{self.state}/etcd").items() if a[0].endswith("etcd")]
             return found[0] if found else 0
@@ -211,4 +211,4 @@ def busybox_context(directory: Path) -> Path:
 
 
 SLEEPER: Sequence[str] = ("sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1000 & wait $!; done")
-"""A command that obeys SIGTERM at once."""
+"""A command that exits immediately on SIGTERM."""

@@ -44,8 +44,8 @@ def lasting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def shared(lasting: Cluster) -> Iterator[Cluster]:
-    """A cluster that tests share: each removes the services it made. The images of a file's tests go with it: what has
-    an image of its name already is not built."""
+    """A cluster that tests share: each removes the services it made. A module's images are removed after it, because an
+    image that already exists would not be built again."""
     before = _images(lasting)
     yield lasting
     if made := _images(lasting) - before:
@@ -59,7 +59,7 @@ def _images(cluster: Cluster) -> set[str]:
 
 @pytest.fixture
 def own(tmp_path: Path) -> Iterator[Cluster]:
-    """A cluster of the test's own, to break."""
+    """A separate cluster that the test may break."""
     cluster = _start(tmp_path / "own")
     yield cluster
     _show_logs(cluster)
@@ -71,8 +71,8 @@ Docker = Callable[..., str]
 
 @pytest.fixture(scope="session")
 def command(lasting: Cluster) -> Docker:
-    """`docker ARGUMENTS` on the shared cluster: its standard output, once it has ended with `code`. `docker compose` is
-    there too."""
+    """`docker ARGUMENTS` on the shared cluster: checks that it exits with `code` and returns its standard output.
+    `docker compose` works too."""
     program, plugins = oracle("docker"), lasting.directory / "docker" / "cli-plugins"
     plugins.mkdir(parents=True)
     (plugins / "docker-compose").symlink_to(oracle("docker-compose"))

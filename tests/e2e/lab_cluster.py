@@ -24,7 +24,7 @@ SERVE = ("httpd", "-f", "-p", "80", "-h", "/www")
 
 
 class LabCluster(Cluster):
-    """The cluster that a lab's machines make. Made bare: `init` starts it, `join` lets machines in."""
+    """A cluster on a lab's machines. It starts empty: `init` creates it, and `join` adds machines."""
 
     def __init__(self, letter: str, managers: int, workers: int, private_dirs: Sequence[str] = ()) -> None:
         """`letter`: see `tests.lane.lab`; each module has its own."""
@@ -47,7 +47,7 @@ class LabCluster(Cluster):
         self.lab.init()
 
     def leave(self) -> None:
-        """The whole lab goes."""
+        """Remove the whole lab."""
         self.lab.down()
         shutil.rmtree(self.directory)
 
@@ -63,7 +63,7 @@ class LabCluster(Cluster):
         return directory
 
     def traces(self) -> list[str]:
-        """All that this machine shows of the lab: processes, mounts, links, tables, cgroups, files."""
+        """Return the lab's traces on this machine: processes, mounts, links, tables, cgroups, files."""
         seen = Traces.look(str(self.directory))
         links = [link for link in seen.links if link.startswith(f"{self.name}-")]
         tables = [table for table in seen.tables if table.startswith(self.name)]
@@ -88,12 +88,12 @@ class LabCluster(Cluster):
     # ------------------------------------------------------------------------------ nodes
 
     def nodes(self) -> dict[str, Node]:
-        """By machine name; of several records of one machine the newest."""
+        """Return each machine's newest node record, by machine name."""
         found: list[Node] = list(self.ask(lambda client: client.nodes()))  # type: ignore[call-overload]
         return {n.description.hostname: n for n in sorted(found, key=lambda n: n.meta.created_at)}
 
     def wait_node(self, name: str, state: NodeState, seconds: float = DEADLINE) -> None:
-        """Wait until the managers see a machine so."""
+        """Wait until the managers report the machine in the given state."""
         until(
             lambda: name in self.nodes() and self.nodes()[name].status.state == state,
             f"{name} is {state.name}",
@@ -135,7 +135,7 @@ def web_context(directory: Path) -> Path:
 
 
 def fetch(address: str, seconds: float = 3.0, path: str = "/cgi-bin/who") -> str:
-    """What a page there answers to a client on the host; "" when nobody does."""
+    """Fetch a page from the host and return the response; "" if nothing answers."""
     import http.client
 
     connection = http.client.HTTPConnection(address, timeout=seconds)

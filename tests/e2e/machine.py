@@ -22,7 +22,7 @@ def command_line(pid: int) -> list[str]:
 
 
 def serves(pid: int) -> bool:
-    """Whether a container's first process lives and is its command: `runc init` waits for the word to start it."""
+    """Whether a container's first process is alive and runs its command, rather than still being `runc init`."""
     arguments = command_line(pid)
     return bool(arguments) and arguments[1:] != ["init"]
 

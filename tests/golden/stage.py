@@ -137,14 +137,14 @@ class Stage:
         """Let time pass, stopping at every alarm on the way."""
         end = self.now + span
         while True:
-            self._obey()
+            self._run_nodes()
             due = self._planner.timers.next()
             if due is None or due > end:
                 break
             self.now = max(self.now, due)
             self._round()
         self.now = end
-        self._obey()
+        self._run_nodes()
 
     def new_leader(self) -> None:
         """Another manager takes over: nothing but the objects is left."""
@@ -158,7 +158,7 @@ class Stage:
 
     # ---------------------------------------------------------------------------------- the nodes
 
-    def _obey(self) -> None:
+    def _run_nodes(self) -> None:
         """Every node that is up does what it was told, in no time, until nothing is left to do."""
         for _ in range(MOST_ROUNDS):
             moved = [] if self._frozen else [t for t in self.view.tasks() if self._next_state(t) is not None]
@@ -238,7 +238,7 @@ class Stage:
             raise AssertionError(f"no such command: {line}")
         command(plain, said)
         if verb != "tick":
-            self._obey()
+            self._run_nodes()
 
     def do_node(self, names: list[str], said: Mapping[str, str]) -> None:
         for name in names:

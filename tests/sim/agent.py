@@ -59,7 +59,7 @@ async def end(tasks: Sequence[asyncio.Task[None]]) -> None:
 
 
 @dataclass(slots=True)
-class Weather:
+class NetworkQuality:
     """How bad the network is: chances per message, and the longest delay in seconds."""
 
     delay: float = 0.02
@@ -92,7 +92,7 @@ class Agent:
         serves: Callable[[Dispatcher], bool],
         clock: Clock,
         rng: random.Random,
-        weather: Weather,
+        weather: NetworkQuality,
         fail: Callable[[BaseException], None],
     ) -> None:
         self.node_id = node_id
@@ -364,14 +364,14 @@ class Agent:
         await asyncio.sleep(self._rng.uniform(0.05, 0.5))
         self.started(held.task, self.node_id)
         held.container = "started"
-        held.dies_at, held.exit_code = self._fate(image)
+        held.dies_at, held.exit_code = self._planned_exit(image)
         if image == "slow":
             await self._news(held, 10.0)
             if held.task.desired_state > TaskState.COMPLETE:
                 return
         self._set(held, state=TaskState.RUNNING)
 
-    def _fate(self, image: str) -> tuple[float | None, int]:
+    def _planned_exit(self, image: str) -> tuple[float | None, int]:
         now = self._clock.now()
         if image == "crash":
             return now + self._rng.uniform(0.1, 2.0), 1

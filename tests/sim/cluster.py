@@ -30,7 +30,7 @@ from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.objects import Cluster, Node, NodeDescription, NodeState, Object, Task, kind_of
 from pyswarm.specs import ClusterSpec, Platform, Resources
 from tests.memory_store import MemoryServer, MemoryStore
-from tests.sim.agent import Agent, Weather, end
+from tests.sim.agent import Agent, NetworkQuality, end
 from tests.sim.clock import VirtualClock
 from tests.sim.disks import Disks
 from tests.sim.invariants import Violated, World, check_step, check_survivors, show, wanted
@@ -43,7 +43,7 @@ GIB = 1 << 30
 MOST_COMMITS_PER_SECOND = 400
 
 
-def brain(use: dict[str, TaskUse]) -> Sequence[Reconciler]:
+def all_reconcilers(use: dict[str, TaskUse]) -> Sequence[Reconciler]:
     """All reconcilers, as the leader runs them."""
     return (*reconcilers(use), Allocator(), Scheduler())
 
@@ -129,7 +129,7 @@ class CheckedServer(MemoryServer):
             raise self.violation
 
 
-def _as_told(tables: Tables) -> object:
+def _comparable(tables: Tables) -> object:
     """The tables without the networks' own records, whose versions no node is told of."""
     networks = {
         id: (table.members, table.services, table.node_addrs) for id, table in tables.networks.items()
@@ -186,7 +186,9 @@ class Manager:
 
     async def _lead(self, fence: Fence, lost: object) -> None:
         cluster = self._cluster
-        controller = Controller(self.store, State(cluster.ids), brain(cluster.use), cluster.clock, fence)
+        controller = Controller(
+            self.store, State(cluster.ids), all_reconcilers(cluster.use), cluster.clock, fence
+        )
         dispatcher = Dispatcher(
             controller,
             Tracker(),
@@ -250,7 +252,7 @@ class SimCluster:
         self.ids: IdSource = SeededIds(seed)
         self.server = CheckedServer()
         self.use: dict[str, TaskUse] = {}
-        self.weather = Weather()
+        self.weather = NetworkQuality()
         self.managers = [Manager(f"m{number}", self) for number in range(1, managers + 1)]
         self.agents: dict[str, Agent] = {}
         self.dead: set[str] = set()
@@ -368,7 +370,7 @@ class SimCluster:
         listing = self.server.read(None)
         state.load(listing.objects, listing.revision)
         self._check_tables(state.view)
-        planner = Planner(state, brain(dict(self.use)))
+        planner = Planner(state, all_reconcilers(dict(self.use)))
         planner.everything()
         planner.sweep(self.clock.now())
         differences = [
@@ -387,7 +389,7 @@ class SimCluster:
         for node_id, agent in sorted(self.agents.items()):
             whole = Tables()
             whole.take(assignments_for(view, node_id))
-            if _as_told(whole) != _as_told(agent.tables):
+            if _comparable(whole) != _comparable(agent.tables):
                 raise Violated(
-                    f"node {node_id} holds {_as_told(agent.tables)}\nand should hold {_as_told(whole)}"
+                    f"node {node_id} holds {_comparable(agent.tables)}\nand should hold {_comparable(whole)}"
                 )

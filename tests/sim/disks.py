@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from pyswarm.objects import Task, Volume, volume_name
-from tests.sim.invariants import MOVED_LABEL, Violated, World, said_on, show, wanted
+from tests.sim.invariants import MOVED_LABEL, Violated, World, requested_node, show, wanted
 
 
 @dataclass(slots=True)
@@ -33,7 +33,7 @@ class Disks:
             known = self.world().tasks.get(task.id)
             if MOVED_LABEL in volume.spec.labels and (known is None or not wanted(known)):
                 continue  # somebody said where the volume is while the task was on its way to another node
-            if said_on(volume) == "" and not volume.node_id:
+            if requested_node(volume) == "" and not volume.node_id:
                 continue  # on any node until it has a home again: where it was placed before
             newest = self.written.get(name, {node_id})
             if node_id not in newest and not task.slot_volumes:
@@ -60,7 +60,7 @@ class Disks:
         if said != self.heard.get(name, ""):
             self.heard[name] = said
             self.written.pop(name, None)
-            if node_id := said_on(volume):
+            if node_id := requested_node(volume):
                 self.written[name] = {node_id}
 
     def _alone(self, task: Task, node_id: str) -> None:

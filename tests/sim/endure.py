@@ -52,7 +52,7 @@ REQUESTS: tuple[faults.Step, ...] = (
 )
 
 
-async def lose_refuge(sim: SimCluster) -> None:
+async def lose_drain_target(sim: SimCluster) -> None:
     """A node is drained, and the one that takes its volumes dies."""
     volumes = sorted((v for v in sim.server.world.volumes.values() if v.node_id), key=lambda v: v.spec.name)
     if not volumes:
@@ -79,7 +79,7 @@ async def endure(sim: SimCluster) -> None:
     for node_id in sim.rng.sample(nodes, min(sim.rng.choice((0, 1, 1, 2)), len(nodes) - 1)):
         die(sim, node_id)
     for _ in range(3):
-        await sim.rng.choice((*REQUESTS, lose_refuge))(sim)
+        await sim.rng.choice((*REQUESTS, lose_drain_target))(sim)
         sim.raise_errors()
         await asyncio.sleep(sim.rng.choice((0.0, 2.0, 40.0)))
     if sim.rng.random() < 0.3:
@@ -121,7 +121,7 @@ class Commands:
             reason = patience.over([found], [service], now)
             if found.verdict != "going" or reason or found.works:
                 self.ended.setdefault(service.id, reason or found.verdict)
-            if _well(service, by_service.get(service.id, ()), world):
+            if _matches_spec(service, by_service.get(service.id, ()), world):
                 require(
                     found.verdict == "stable",
                     f"{service.spec.name} is as asked, and its command waits: {found}",
@@ -138,7 +138,7 @@ def _target(service: Service, world: World) -> int:
     return sum(good_node(world, n.id) and node_matches(constraints, n) for n in world.nodes.values())
 
 
-def _well(service: Service, tasks: Sequence[Task], world: World) -> bool:
+def _matches_spec(service: Service, tasks: Sequence[Task], world: World) -> bool:
     """Whether a service runs just as its spec says on all nodes that take part."""
     if service.spec.mode.kind.endswith("job") or service.spec.depends_on or service.pending_delete:
         return False

@@ -31,7 +31,7 @@ STOP_TIMEOUT = 60.0
 """Seconds after which a successor may start though its predecessor has not said that it stopped."""
 
 MOVED_LABEL = "moved"
-"""On a volume: the node that a person said last it is on, or nothing for any, then `@` and when."""
+"""A volume label: the node that a user last assigned it to (empty for any node), then `@` and the time."""
 
 
 class Violated(AssertionError):
@@ -81,8 +81,8 @@ class World:
         return tasks
 
 
-def said_on(volume: Volume) -> str | None:
-    """The node that a person said last the volume is on, "" for any; None when nobody said."""
+def requested_node(volume: Volume) -> str | None:
+    """Return the node that a user last assigned the volume to: "" for any node, None if no user did."""
     said = volume.spec.labels.get(MOVED_LABEL)
     return None if said is None else said.partition("@")[0]
 
@@ -152,7 +152,7 @@ def check_step(
     _nothing_on_bad_nodes(after)
     _nothing_twice(after)
     _updates(before, after, changed)
-    _nothing_stops_for_nothing(before, after, changed)
+    _no_stop_without_successor(before, after, changed)
     _dependencies(changed, after)
     for old, new in changed.values():
         if isinstance(new, Task) and isinstance(old, Task | None):
@@ -162,7 +162,7 @@ def check_step(
 
 
 def _touched(after: World, changed: Mapping[str, tuple[Object | None, Object | None]]) -> Iterable[Service]:
-    """The services of which something may not hold any more."""
+    """Return the services whose invariants may be affected."""
     ids: dict[str, None] = {}
     for old, new in changed.values():
         obj = new or old
@@ -266,7 +266,7 @@ def _newly_assigned(old: Task | None, new: Task) -> bool:
 
 
 def _own_volumes(task: Task, world: World) -> dict[str, str]:
-    """Node by name of the task's volumes that there is a record of."""
+    """Map the name of each of the task's recorded volumes to its node."""
     names = {volume_name(task, mount) for mount in task.spec.container.mounts} - {""}
     volumes = sorted(world.volumes.values(), key=lambda volume: volume.spec.name)
     return {v.spec.name: v.node_id for v in volumes if v.spec.name in names}
@@ -286,7 +286,9 @@ def _placed_by_its_volumes(old: Task | None, new: Task, before: World, after: Wo
         former = {name: node_id for name, node_id in _own_volumes(new, before).items() if node_id}
         moved = {name for name, node_id in former.items() if node_id != new.node_id}
         by_hand = {
-            volume.spec.name for volume in after.volumes.values() if said_on(volume) in (new.node_id, "")
+            volume.spec.name
+            for volume in after.volumes.values()
+            if requested_node(volume) in (new.node_id, "")
         }
         taken_along = {
             volume.spec.name
@@ -298,7 +300,7 @@ def _placed_by_its_volumes(old: Task | None, new: Task, before: World, after: Wo
 
 
 def _volumes(tasks: list[Task], world: World) -> None:
-    """Nothing is wanted of a slot on a node that does not have its volumes."""
+    """A slot has no desired task on a node that lacks its volumes."""
     for task in tasks:
         if task.slot_volumes and task.node_id and live(task):
             found = _own_volumes(task, world)
@@ -489,11 +491,11 @@ def _successor_is_prepared(old: Task, mates: list[Task]) -> None:
         require(prepared or passed, "{} was stopped for the unprepared {}", old, task)
 
 
-def _nothing_stops_for_nothing(
+def _no_stop_without_successor(
     before: World, after: World, changed: Mapping[str, tuple[Object | None, Object | None]]
 ) -> None:
-    """An update does not stop what runs for a successor that no node would take. (A task whose volume somebody has
-    said to be elsewhere, or that moves, goes for that.)"""
+    """An update does not stop what runs for a successor that no node would take. (A task whose volume is moving, or was
+    reassigned by a user, stops for that reason.)"""
     for old, new in changed.values():
         if not isinstance(old, Task) or not isinstance(new, Task) or not (live(old) and running(old)):
             continue

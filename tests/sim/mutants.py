@@ -84,7 +84,7 @@ class _Unfenced(controller_module.Controller):
         super().__init__(store, state, reconcilers, clock, None)
 
 
-class _Pedant(up_to_date.Matcher):
+class _VersionMatcher(up_to_date.Matcher):
     """Takes every other version of a spec for another task."""
 
     def clean(self, task: Task) -> bool:
@@ -115,7 +115,7 @@ def _almost_anything(task: Task) -> bool:
     return task.status.state != TaskState.PREPARING
 
 
-def _newest_word(old: TaskStatus, new: TaskStatus) -> TaskStatus:
+def _latest_report(old: TaskStatus, new: TaskStatus) -> TaskStatus:
     del old
     return new
 
@@ -167,13 +167,13 @@ MUTANTS: dict[str, Bug] = {
     "a slot starts where its volumes are not": _set(volume_affinity.Homes, "of", _always(())),
     "tasks stay though their volume is elsewhere": _set(constraints, "_has_volumes", _always(True)),
     "a returning node's healthy tasks are restarted": _set(records, "keep_survivors", _always(None)),
-    "reports go back in time": _set(records, "merged", _newest_word),
+    "reports go back in time": _set(records, "merged", _latest_report),
     "a deposed leader may write": _set(cluster, "Controller", _Unfenced),
     "a cron job does not wait for the run before": _set(cron, "_may_start", _always(True)),
     "a removed service waits for nodes that are down": _set(reaper, "node_lost", _always(False)),
     "a removed network waits for nodes that are down": _set(allocator, "lost", _always(False)),
     "a command waits for nodes that are down": _set(progress, "lost", _always(False)),
-    "a command has its own idea of what is up to date": _set(progress, "Matcher", _Pedant),
+    "a command has its own idea of what is up to date": _set(progress, "Matcher", _VersionMatcher),
     "a slot that fits nowhere holds up the update": _set(update, "fits_nowhere", _always(False)),
     "start-first waits for room that the old task has": _set(update, "_make_room", _always(None)),
     "an update stops what nothing can follow": _set(capacity.CapacityCheck, "without", _always(None)),

@@ -52,7 +52,7 @@ NODE = "n" * 25
 
 @dataclass
 class Played:
-    """What the agents answer, and what they were asked."""
+    """The agents' scripted replies, and the requests that they received."""
 
     logs: list[LogMessage] = field(default_factory=list[LogMessage])
     answers: dict[str, Any] = field(default_factory=dict[str, Any])
@@ -64,7 +64,7 @@ class Played:
 
 
 class PlayedControl(Control):
-    """Control whose agents are played."""
+    """The control service with scripted agents."""
 
     played: Played
 
@@ -201,7 +201,7 @@ class CliManager:
         self.objects(lambda view: self._dispatcher.figures.take_machine(node, stats))
 
     def note(self, obj: Object, **fields: Any) -> None:
-        """What the managers write down of an object, if it is still there."""
+        """Change an object as the managers would, if it still exists."""
 
         def mutation(tx: Transaction) -> None:
             current = tx.view.get(type(obj), obj.id)
@@ -211,7 +211,7 @@ class CliManager:
         self._call(mutation)
 
     def wait_for(self, question: Callable[[View], T | None]) -> T:
-        """The first answer of `question` that is one."""
+        """Wait until `question` returns something other than None, and return that."""
         end = time.monotonic() + 20
         while time.monotonic() < end:
             answer = self.objects(question)

@@ -22,7 +22,7 @@ from tests.unit.cli_manager import CliManager
 
 @dataclass
 class Rest:
-    """`await rest("GET", "/services")` is the answer's JSON; an error is the test's unless `status` asks for it."""
+    """`await rest("GET", "/services")` is the answer's JSON; an error fails the test unless `status` expects it."""
 
     manager: CliManager
     http: TestClient[Any, Any]

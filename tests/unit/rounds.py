@@ -55,7 +55,7 @@ class Rounds:
         self.now = now
         self.revision = 0
         self.committed: list[Changed] = []
-        """Every change since somebody cleared it, with versions, as observers see it."""
+        """Every change since the list was last cleared, with versions, as observers see it."""
 
     @property
     def view(self) -> View:
@@ -72,7 +72,7 @@ class Rounds:
                 keys.update(reconciler.keys(changed, self.view))
 
     def sweep(self) -> list[Plan]:
-        """Let the reconcilers plan until none has a question; returns the plans that said something."""
+        """Run the reconcilers until none has work left, and return the non-empty plans."""
         plans: list[Plan] = []
         for _ in range(20):
             if not any(self.pending):
@@ -122,7 +122,7 @@ class Rounds:
                 self.note(Changed(after, before))
 
     def put(self, *objects: Object) -> None:
-        """One round: write the objects, let everybody answer, commit."""
+        """One round: write the objects, run the reconcilers, commit."""
         for obj in objects:
             self.stage(obj)
         self.sweep()
@@ -135,7 +135,7 @@ class Rounds:
         self.settle()
 
     def advance(self, seconds: float) -> None:
-        """Let time pass and ring the alarms that came due."""
+        """Advance the time, and run the timers that are due."""
         self.now += seconds
         for (index, key), when in sorted(self.wake.items()):
             if when <= self.now:

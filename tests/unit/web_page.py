@@ -21,7 +21,7 @@ from web.auth import TokenAuth
 
 @dataclass
 class Page:
-    """`await page("GET", "/api/session")` is the answer's JSON; an error is the test's unless `status` asks for it."""
+    """`await page("GET", "/api/session")` is the answer's JSON; an error fails the test unless `status` expects it."""
 
     manager: CliManager
     http: TestClient[Any, Any]
@@ -48,7 +48,7 @@ class Page:
 async def page_over(
     directory: Path, *objects: Object, live: bool = False, signed_in: bool = True
 ) -> AsyncGenerator[Page]:
-    """The page of a manager that knows `objects`; `live` runs its reconcilers too."""
+    """The web UI of a manager that has `objects`; `live` runs its reconcilers too."""
     with CliManager(directory, live=live, objects=objects) as manager:
         async with Client.local(directory / "pyswarm.sock") as client:
             auth = TokenAuth(client, "ann")
