@@ -22,14 +22,19 @@ def members(context: Path, dockerfile: str) -> Iterator[Path]:
     )
 
 
+def require_directories(context: Path, further: Sequence[tuple[str, Path]]) -> None:
+    """Raise Invalid unless the context and the additional contexts are directories."""
+    for each in (context, *(place for _, place in further)):
+        if not each.is_dir():
+            raise Invalid(f"unable to prepare context: path {str(each)!r} not found")
+
+
 def pack(
     context: Path, dockerfile: str, extra: Path | None = None, further: Sequence[tuple[str, Path]] = ()
 ) -> IO[bytes]:
     """Write the archive to a temporary file that is deleted on close. `extra` is a Dockerfile from outside the context,
     added under the name `dockerfile`. `further` lists additional contexts as (folder in the archive, path)."""
-    for each in (context, *(place for _, place in further)):
-        if not each.is_dir():
-            raise Invalid(f"unable to prepare context: path {str(each)!r} not found")
+    require_directories(context, further)
     file = tempfile.TemporaryFile()  # noqa: SIM115 - the caller closes it
     try:
         with tarfile.open(fileobj=file, mode="w", format=tarfile.PAX_FORMAT) as tar:

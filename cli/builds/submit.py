@@ -3,6 +3,7 @@ machine."""
 
 from __future__ import annotations
 
+import asyncio
 import io
 import os
 import sys
@@ -14,9 +15,11 @@ from typing import IO, TYPE_CHECKING
 from cli import credentials
 from cli.app import warn
 from cli.builds import context_archive
+from cli.builds.context_sync import LocalContext
 from pyswarm.api.node_commands import BuildImage, Identified
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
+from pyswarm.images.dockerignore import dockerfile_text
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
@@ -37,10 +40,34 @@ async def build_on(client: Client, asked: BuildImage, node: str, say: node_clien
     )
     if _remote(asked.context):
         return await node_client.ask(client, asked, node=node, say=say)
-    file, name = _packed(asked, [(places[name], folder) for name, folder in folders.items()])
+    further = [(places[name], folder) for name, folder in folders.items()]
+    if travelling and (built := await _synchronised(client, asked, further, node, say)) is not None:
+        return built
+    file, name = _packed(asked, further)
     with file:
         question = replace(asked, context="-", dockerfile=name)
         return await node_client.ask(client, question, node=node, data=context_archive.pieces(file), say=say)
+
+
+async def _synchronised(
+    client: Client, asked: BuildImage, further: Sequence[tuple[str, Path]], node: str, say: node_client.Say
+) -> Identified | None:
+    """Build from the node's mirror of the context, sending only the changes. Returns None if the context has to travel
+    as an archive: because of its files, or because the node is older than 0.3.0."""
+    place = Path(asked.context)
+    context_archive.require_directories(place, further)
+    name, outside = _dockerfile(asked)
+    text = asked.dockerfile_inline or dockerfile_text(place, str(outside.absolute()) if outside else name)
+    context = await asyncio.to_thread(LocalContext, place, name, further)
+    if not text or not context.can_be_mirrored:
+        return None
+    question = replace(asked, context="-", dockerfile=name, dockerfile_inline=text, mirror=context.name)
+    try:
+        return await node_client.converse(client, question, context.dialogue, node=node, say=say)
+    except Invalid:
+        if context.accepted:
+            raise
+        return None
 
 
 def _remote(context: str) -> bool:
@@ -65,14 +92,18 @@ def _packed(asked: BuildImage, further: Sequence[tuple[str, Path]]) -> tuple[IO[
         if data[257:262] == b"ustar" or data[:2] == b"\x1f\x8b":
             return io.BytesIO(data), dockerfile
         return context_archive.pack_dockerfile(data), "Dockerfile"
-    place = Path(context)
-    if not dockerfile or asked.dockerfile_inline:
-        return context_archive.pack(place, "", further=further), ""
-    path = Path(dockerfile)
+    name, outside = _dockerfile(asked)
+    return context_archive.pack(Path(context), name, outside, further), name
+
+
+def _dockerfile(asked: BuildImage) -> tuple[str, Path | None]:
+    """Return the Dockerfile's name in the context ("" for the default), and its path if it is really outside."""
+    place, path = Path(asked.context), Path(asked.dockerfile)
+    if not asked.dockerfile or asked.dockerfile_inline:
+        return "", None
     inside = path if path.is_absolute() else (place / path if (place / path).exists() else path)
     if not inside.is_file():
         raise Invalid(f"unable to evaluate the Dockerfile: {inside} does not exist")
     if not inside.resolve().is_relative_to(place.resolve()):
-        return context_archive.pack(place, ".pyswarm.Dockerfile", inside, further), ".pyswarm.Dockerfile"
-    name = inside.resolve().relative_to(place.resolve()).as_posix()
-    return context_archive.pack(place, name, further=further), name
+        return ".pyswarm.Dockerfile", inside
+    return inside.resolve().relative_to(place.resolve()).as_posix(), None

@@ -265,10 +265,9 @@ async def _warn_of_nodes(client: Client) -> None:
 
 async def build_all(client: Client, builds: Sequence[Build]) -> None:
     """Build each of the stack's images once, on the manager's node. Other nodes fetch them from there."""
-    from compose.builds import in_order
+    from cli.builds.parallel import run_builds
 
-    for each in in_order(builds):
-        await build_one(client, each)
+    await run_builds(builds, lambda each: build_one(client, each))
 
 
 async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:

@@ -46,16 +46,17 @@ def build_all_services(builds: Sequence[Build]) -> list[Build]:
 
 
 async def build_images(scope: Scope, builds: Sequence[Build], *, quiet: bool = False) -> None:
-    """Build the images on the project's node, one at a time."""
+    """Build the images on the project's node."""
+    from cli.builds.parallel import run_builds
     from cli.commands.stack import build_one
-    from compose.builds import in_order
 
-    for each in in_order(builds):
+    async def build(each: Build) -> None:
         say("Image", each.image, "Building")
-        if settings().dry_run:
-            continue
-        await build_one(scope.client, each, quiet=quiet or not _for_humans(), node=await scope.node())
-        say("Image", each.image, "Built")
+        if not settings().dry_run:
+            await build_one(scope.client, each, quiet=quiet or not _for_humans(), node=await scope.node())
+            say("Image", each.image, "Built")
+
+    await run_builds(builds, build)
 
 
 async def pull_image(scope: Scope, reference: str, quiet: bool = False) -> None:
@@ -180,17 +181,19 @@ async def build(
     from cli.commands.image import build_args as arguments
     from compose.builds import in_order
 
-    for each in in_order(build_all_services(specs.builds)):
-        asked = replace(
+    builds = [
+        replace(
             each,
             args={**each.args, **arguments(build_args)},
             no_cache=no_cache or each.no_cache,
             pull=pull or each.pull,
             ssh=(*each.ssh, *ssh),
         )
-        await build_images(scope, [asked], quiet=quiet)
-        if then_push:
-            await _push(scope, each.image)
+        for each in in_order(build_all_services(specs.builds))
+    ]
+    await build_images(scope, builds, quiet=quiet)
+    for each in builds if then_push else ():
+        await _push(scope, each.image)
 
 
 @click.command(cls=ComposeCommand)

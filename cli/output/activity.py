@@ -19,7 +19,7 @@ _STEP = re.compile(r"(?:\[(\d+)/(\d+)\] )?STEP (\d+/\d+): (.*)")
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|[\x00-\x1f\x7f-\x9f]")
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Activity:
     """The state of one build or pull, as its output tells it."""
 
@@ -46,6 +46,10 @@ class Activity:
         return [line if len(line) <= width else f"{line[: width - 1]}…" for line in lines]
 
 
+_running: list[tuple[Activity, float]] = []
+"""The activities that share the terminal, each with its start time."""
+
+
 def is_interactive() -> bool:
     """Return whether standard error is a terminal that can redraw lines."""
     return sys.stderr.isatty() and os.environ.get("TERM", "dumb") != "dumb"
@@ -54,23 +58,30 @@ def is_interactive() -> bool:
 @asynccontextmanager
 async def activity(title: str, clock: Clock) -> AsyncGenerator[Callable[[str], None]]:
     """Yield the function that takes the output's lines. A terminal shows them in a block that is redrawn, and erased at
-    the end; anything else gets one line per step."""
+    the end; anything else gets one line per step, with the title while other activities run too."""
     state, started = Activity(title), clock.monotonic()
 
     def see(line: str) -> None:
         if state.see(line) and not is_interactive():
-            print(f"  {state.step}", file=sys.stderr, flush=True)
+            print(
+                f"  {title}: {state.step}" if len(_running) > 1 else f"  {state.step}",
+                file=sys.stderr,
+                flush=True,
+            )
 
     async def redraw() -> None:
         while is_interactive():
             width = os.get_terminal_size(sys.stderr.fileno()).columns or 80
-            _draw(state.lines(clock.monotonic() - started, width))
+            now = clock.monotonic()
+            _draw([line for each, since in _running for line in each.lines(now - since, width)])
             await asyncio.sleep(_REDRAW)
 
+    _running.append((state, started))
     try:
         async with run_concurrently(redraw()):
             yield see
     finally:
+        _running.remove((state, started))
         if is_interactive():
             _draw([])
 

@@ -53,6 +53,14 @@ class Exchange:
             yield piece.verb, piece.data
         raise Unavailable("the image transfer from the other node was interrupted")
 
+    async def messages(self) -> AsyncGenerator[bytes]:
+        """Yield the input's messages as they were sent. Raises Unavailable if another one is awaited after the last."""
+        async for piece in self._more:
+            if piece.eof:
+                break
+            yield piece.data
+        raise Unavailable("the connection to the client was interrupted")
+
     async def save(self, path: Path) -> None:
         """Write the command's input data to a file."""
         with path.open("wb") as file:

@@ -21,6 +21,7 @@ from node_agent.images.transfer import CHUNK
 from pyswarm.api import node_commands as ask
 from pyswarm.errors import Invalid, NotFound
 from pyswarm.images.access import RegistryAccess
+from pyswarm.images.context_listing import MAIN
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.references import tagged
 
@@ -165,19 +166,19 @@ class ImageCommands:
             asked = replace(asked, network=f"ns:{self._netns(task)}")
         if asked.context != "-":
             return {"id": await self._images.build(asked, exchange.say)}
+        if asked.mirror:
+            async with self._images.mirrors.updated(
+                asked.mirror, exchange.send, exchange.messages()
+            ) as files:
+                return {"id": await self._images.build(_within(asked, files.root), exchange.say, files=files)}
         async with self._work("context-") as work:
             await exchange.save(work / "context.tar")
-            context = work / "context"
+            context = work / MAIN
             context.mkdir()
             await asyncio.to_thread(unpack_context, work / "context.tar", context)
             if (context / PACKED).is_dir():
                 (context / PACKED).rename(work / PACKED)
-            further = {
-                name: str(work / place) if place.startswith(f"{PACKED}/") else place
-                for name, place in asked.additional_contexts.items()
-            }
-            asked = replace(asked, context=str(context), additional_contexts=further)
-            return {"id": await self._images.build(asked, exchange.say, own_context=True)}
+            return {"id": await self._images.build(_within(asked, work), exchange.say, own_context=True)}
 
     # ------------------------------------------------------------------------------ archives
 
@@ -223,6 +224,15 @@ class ImageCommands:
             yield work
         finally:
             await asyncio.to_thread(shutil.rmtree, work, True)
+
+
+def _within(asked: ask.BuildImage, root: Path) -> ask.BuildImage:
+    """Return the request with the paths that the client's contexts have on this node."""
+    further = {
+        name: str(root / place) if place.startswith(f"{PACKED}/") else place
+        for name, place in asked.additional_contexts.items()
+    }
+    return replace(asked, context=str(root / MAIN), additional_contexts=further)
 
 
 def _summary(image: ImageSummary) -> dict[str, Any]:

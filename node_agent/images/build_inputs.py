@@ -6,7 +6,6 @@ import asyncio
 import hashlib
 import os
 import stat
-from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,20 +22,19 @@ from node_agent.images.dockerfile import (
 from node_agent.images.library import Library
 from node_agent.images.naming import made_here
 from node_agent.images.platforms import node_platform
+from node_agent.images.stages import Build, StageBuilder
 from node_agent.images.store import StoredImage
 from node_agent.images.stripping import stripped, triggers
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
 from pyswarm.images.references import image_id, parse
 
-Build = Callable[[BuildImage, Translation], Awaitable[str]]
-"""Runs buildah and returns the id of the image."""
-
 
 class BuildInputs:
     """The inputs of one build."""
 
-    def __init__(self, library: Library, request: BuildImage, build: Build) -> None:
+    def __init__(self, library: Library, request: BuildImage, build: Build, stages: StageBuilder) -> None:
+        self._stages = stages
         self._library = library
         self._request = request
         self._build = build
@@ -58,15 +56,12 @@ class BuildInputs:
 
     async def _digest(self, contents: Contents, translation: Translation) -> str:
         if contents.stage:
-            if self._request.no_cache:
-                return ""
-            # The whole build will find this stage in the cache.
-            return await self._build(
-                replace(self._request, target=contents.origin, tags=(), labels={}, pull=False), translation
-            )
+            return await self._stages.image_of(translation, contents.origin)
         place = (
             self._request.additional_contexts[contents.origin] if contents.origin else self._request.context
         )
+        if listed := await self._stages.files_digest(place, [contents.path]):
+            return listed
         if place.startswith("/"):
             return await asyncio.to_thread(digest, Path(place), contents.path)
         return os.urandom(16).hex()  # a URL may give other files at any time

@@ -16,6 +16,7 @@ from node_agent.images.copies import Copies
 from node_agent.images.library import Library
 from node_agent.images.listing import Listing
 from node_agent.images.lookup import Lookups
+from node_agent.images.mirrors import Mirrors
 from node_agent.images.mounts import Holders
 from node_agent.images.pull import Fetch, Pulls
 from node_agent.images.push import Pushes
@@ -44,7 +45,8 @@ class Images:
         listing = Listing(library, self._holders)
         self.list, self.inspect, self.history = listing.list, listing.inspect, listing.history
         self.tag, self.disk_use, self.manifest_size = library.tag, library.disk_use, library.manifest_size
-        cleaner = Cleaner(library, self._holders, self._pulls)
+        self.mirrors = Mirrors(paths.state / "build-contexts", library.clock)
+        cleaner = Cleaner(library, self._holders, self._pulls, self.mirrors)
         self.remove, self.prune, self.collect = cleaner.remove, cleaner.prune, cleaner.collect
         builder = Builder(library)
         self.build, self.commit, self.take = builder.build, builder.commit, builder.take
@@ -71,5 +73,6 @@ class Images:
                 self._library.buildah.conf,
                 self._library.buildah.tmp,
                 self._library.auth_dir,
+                self.mirrors.directory,
             ):
                 await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)

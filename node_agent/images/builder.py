@@ -17,20 +17,22 @@ from node_agent.images import dockerfile
 from node_agent.images.auth import auths_file
 from node_agent.images.build import build_flags, default_ulimits
 from node_agent.images.build_inputs import BuildInputs
+from node_agent.images.context_files import ContextFiles
 from node_agent.images.library import Library
 from node_agent.images.platforms import normal_platform
 from node_agent.images.program import Progress
 from node_agent.images.remote_context import fetch_context, is_remote
+from node_agent.images.stages import StageBuilder
+from node_agent.images.step_cache import StepCache
 from node_agent.images.stripping import stripped, triggers
 from pyswarm.api.node_commands import RED, BuildImage
 from pyswarm.clock import RandomIds
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import bases, ignored
-from pyswarm.images.dockerignore import ignore_file_of, included
+from pyswarm.images.dockerignore import dockerfile_text, ignore_file_of, included
 from pyswarm.images.instructions import instructions
 from pyswarm.images.references import insecure, parse
 
-_DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 OF_CONTAINER = "made of container "
 """In an image's history, this precedes the id of the container that was committed and the id of that container's
 image."""
@@ -83,29 +85,39 @@ class Builder:
         self._names = library.names
         self._private = library.auth_dir
         self._insecure = library.access.insecure
+        self._steps = StepCache(library.buildah.conf / "steps.json", library.store)
 
-    async def build(self, request: BuildImage, progress: Progress, *, own_context: bool = False) -> str:
+    async def build(
+        self,
+        request: BuildImage,
+        progress: Progress,
+        *,
+        own_context: bool = False,
+        files: ContextFiles | None = None,
+    ) -> str:
         """Build an image from a Dockerfile and return its id. Every line of output goes to `progress`.
 
-        With `own_context` the context is a copy made for this build, which may be changed. Raises Invalid with the step
-        that failed."""
+        With `own_context` the context is a copy made for this build, which may be changed. With `files` it is a
+        mirror, which has no ignored files. Raises Invalid with the step that failed."""
         if len(request.platforms) > 1:
             raise Invalid(
                 f"cannot build for several platforms at once ({', '.join(request.platforms)}): "
                 "build one image per platform, each with its own tag"
             )
         request = replace(request, platforms=tuple(map(normal_platform, request.platforms)))
+        build_flags(request, {})  # refuses invalid options, even if every step is cached
         own_context = own_context or is_remote(request.context)
         async with self._local_context(request) as request:
-            text = _dockerfile(request)
+            text = request.dockerfile_inline or dockerfile_text(Path(request.context), request.dockerfile)
             if own_context:
                 await asyncio.to_thread(_remove_ignored, Path(request.context), request.dockerfile)
-            build = partial(self._build, progress, not own_context)
-            translation = await BuildInputs(self._library, request, build).translate(text)
+                files = ContextFiles(Path(request.context))
+            build = partial(self._build, progress, files is None)
+            stages = StageBuilder(self._library, self._steps, request, files, build, progress)
+            translation = await BuildInputs(self._library, request, build, stages).translate(text)
             for warning in translation.warnings:
                 progress(f"Warning: {warning}")
-            # The translation includes the labels and the target, and its base images have been pulled.
-            return await build(replace(request, labels={}, target="", pull=False), translation)
+            return await stages.target(translation)
 
     @asynccontextmanager
     async def _local_context(self, request: BuildImage) -> AsyncGenerator[BuildImage]:
@@ -272,20 +284,6 @@ class _Output:
 
     def stderr(self, line: str) -> None:
         self._progress(self._mark + line)
-
-
-def _dockerfile(request: BuildImage) -> str:
-    """Return the text of the Dockerfile. Raises Invalid if there is none, or if it is not text."""
-    if request.dockerfile_inline:
-        return request.dockerfile_inline
-    for name in (request.dockerfile,) if request.dockerfile else _DOCKERFILES:
-        file = Path(request.context) / name
-        if file.is_file():
-            text = file.read_text(errors="surrogateescape")
-            if "\0" in text:
-                raise Invalid(f"{name} contains NUL bytes, as a file in UTF-16 does: save it as UTF-8")
-            return text
-    raise Invalid(f"Cannot locate specified Dockerfile: {request.dockerfile or 'Dockerfile'}")
 
 
 def _files(translation: dockerfile.Translation, work: Path) -> Iterator[str]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import shutil
 from collections.abc import Callable, Collection, Sequence
 
 from node_agent.images.library import Library
+from node_agent.images.mirrors import Mirrors
 from node_agent.images.mounts import Holders
 from node_agent.images.naming import meant
 from node_agent.images.pull import Pulls
@@ -21,7 +23,8 @@ defaults)."""
 
 
 class Cleaner:
-    def __init__(self, library: Library, holders: Holders, pulls: Pulls) -> None:
+    def __init__(self, library: Library, holders: Holders, pulls: Pulls, mirrors: Mirrors) -> None:
+        self._mirrors = mirrors
         self._library = library
         self._holders = holders
         self._pulls = pulls
@@ -84,7 +87,7 @@ class Cleaner:
 
         Images that a task on this node uses or that `keep` names (by reference or id) stay. Only images that were
         created `before` that Unix time, have all `labels` (`key` or `key=value`) and have none of `without` are
-        removed. With `steps`, only build cache is removed."""
+        removed. With `steps`, only build cache is removed. Mirrors of build contexts count as build cache."""
         size = self._library.disk_use()
         used = await self._needed(keep)
         old = self._library.clock.now() - _OLD_ENOUGH
@@ -98,6 +101,10 @@ class Cleaner:
             and self._labelled(image, labels, without)
         ]
         gone = [image.id for image in doomed if await self._try_remove(image)]
+        if not labels:
+            await self._mirrors.prune(
+                min(math.inf if all_images else old, math.inf if before is None else before)
+            )
         return gone, max(0, size - self._library.disk_use())
 
     async def _needed(self, keep: Sequence[str]) -> Collection[str]:
@@ -121,6 +128,7 @@ class Cleaner:
         full = full or self._full
         if full() < DISK_FULL:
             return []
+        await self._mirrors.prune(self._library.clock.now() - _OLD_ENOUGH)
         used = await self._needed(keep)
         gone: list[str] = []
         for image in self._collectable(used):

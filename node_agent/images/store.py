@@ -187,6 +187,11 @@ class ImageStore:
             raise Fatal(f"image store is damaged: no working container {container}")
         return self._root / "overlay" / layer / "diff"
 
+    def has(self, image_id: str) -> bool:
+        """Return whether there is an image with this whole id."""
+        self.images()
+        return f"sha256:{image_id}" in self._whole_ids
+
     def named(self, name: str) -> StoredImage | None:
         """Return the image with exactly this stored name."""
         self.images()

@@ -308,6 +308,9 @@ class BuildImage(NodeRequest[Identified]):
     """Resource limits of the build steps' containers, under buildah's option names."""
     mark_errors: bool = False
     """Prefix the steps' standard error output with RED."""
+    mirror: str = ""
+    """With the context "-": instead of an archive, the dialogue of `pyswarm.images.context_listing` follows, and
+    updates the node's copy of the context that has this name. Nodes before 0.3.0 refuse this argument."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""Which files of a build context its `.dockerignore` leaves in."""
+"""The files of a build context: its Dockerfile, and those that its `.dockerignore` leaves in."""
 
 from __future__ import annotations
 
@@ -7,13 +7,28 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
+from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import ignored
+
+_DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
 
 
 def ignore_file_of(context: Path, dockerfile: str) -> Path | None:
     """Return the ignore file that applies: the Dockerfile's own, or else the context's."""
     candidates = (context / f"{dockerfile or 'Dockerfile'}.dockerignore", context / ".dockerignore")
     return next((file for file in candidates if file.is_file()), None)
+
+
+def dockerfile_text(context: Path, dockerfile: str) -> str:
+    """Return the text of a context's Dockerfile. Raises Invalid if there is none, or if it is not text."""
+    for name in (dockerfile,) if dockerfile else _DOCKERFILES:
+        file = context / name
+        if file.is_file():
+            text = file.read_text(errors="surrogateescape")
+            if "\0" in text:
+                raise Invalid(f"{name} contains NUL bytes, as a file in UTF-16 does: save it as UTF-8")
+            return text
+    raise Invalid(f"Cannot locate specified Dockerfile: {dockerfile or 'Dockerfile'}")
 
 
 def ignored_by(lines: Sequence[str]) -> list[tuple[re.Pattern[str], bool]]:
@@ -53,10 +68,15 @@ def excluded(path: str, patterns: Sequence[tuple[re.Pattern[str], bool]]) -> boo
 
 def included(context: Path, ignore_file: Path | None, always: Collection[str] = ()) -> Iterator[Path]:
     """Yield the files and directories that are not excluded or are named in `always`, each after its parents."""
+    return (context / name for name in included_names(context, ignore_file, always))
+
+
+def included_names(context: Path, ignore_file: Path | None, always: Collection[str] = ()) -> Iterator[str]:
+    """Like `included`, with paths relative to the context."""
     patterns = ignored_by(ignore_file.read_text(errors="surrogateescape").split("\n")) if ignore_file else []
     exceptions = any(exception for _, exception in patterns)
 
-    def below(prefix: str) -> Iterator[Path]:
+    def below(prefix: str) -> Iterator[str]:
         with os.scandir(context / prefix) as listing:
             entries = sorted((entry.name, entry.is_dir(follow_symlinks=False)) for entry in listing)
         for name, is_directory in entries:
@@ -68,7 +88,7 @@ def included(context: Path, ignore_file: Path | None, always: Collection[str] = 
             contents = below(f"{path}/") if searched else iter(())
             first = next(contents, None)
             if wanted or first:
-                yield context / path
+                yield path
             if first:
                 yield first
                 yield from contents

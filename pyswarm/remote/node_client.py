@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any, overload
 
@@ -13,6 +13,7 @@ from google.protobuf.message import DecodeError
 
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.api.node_commands import Answer, AwaitRemoval, NodeRequest
+from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid, PyswarmError, Unavailable, named
 from pyswarm.objects import Node, NodeState, Task
 from pyswarm.transport import wire
@@ -69,6 +70,47 @@ async def ask(
             elif reply.kind == "result":
                 return json.loads(reply.text)
     raise AssertionError("every reply stream ends with a result or an error")
+
+
+async def converse(
+    client: Client,
+    asked: NodeRequest[Answer],
+    dialogue: Callable[[Callable[[], Awaitable[bytes]]], AsyncGenerator[bytes]],
+    *,
+    node: str = "",
+    say: Say = _silent,
+) -> Answer:
+    """Like `ask`, for a command whose input depends on the data that the agent sends. `dialogue` yields the input, and
+    is given a function that returns the agent's next message. Raises the agent's error or the dialogue's."""
+    received: asyncio.Queue[bytes] = asyncio.Queue()
+    outgoing: asyncio.Queue[bytes | None] = asyncio.Queue(2)
+
+    async def speak() -> None:
+        async with aclosing(dialogue(received.get)) as messages:
+            async for message in messages:
+                await outgoing.put(message)
+        await outgoing.put(None)
+
+    async def data() -> AsyncIterator[bytes]:
+        while (message := await outgoing.get()) is not None:
+            yield message
+
+    async def listen() -> Answer:
+        async with aclosing(_replies(client, asked.command(node, eof=False), data())) as replies:
+            async for reply in replies:
+                if reply.kind == "data":
+                    received.put_nowait(reply.data)
+                elif reply.kind == "progress":
+                    say(reply.text)
+                elif reply.kind == "result":
+                    return json.loads(reply.text)
+        raise AssertionError("every reply stream ends with a result or an error")
+
+    async with run_concurrently(listen(), speak()) as (listening, speaking):
+        await until_first(listening, speaking)
+        if not listening.done():
+            speaking.result()
+        return await listening
 
 
 async def removal(client: Client, tasks: Iterable[Task]) -> None:

@@ -7,17 +7,19 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator, Callable, Generator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from cli.builds.submit import build_on
 from node_agent.images.buildah import Images
 from node_agent.interfaces import Paths
 from node_agent.storage import mounts
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.host import tmpfs
+from tests.unit.node_link import NodeLink
 
 BUSYBOX = Path("/bin/busybox")
 
@@ -83,6 +85,13 @@ async def images(lab: Lab) -> AsyncGenerator[Images]:
 async def built(lab: Lab, images: Images, tag: str = "demo:1") -> str:
     """Build the test image; returns its id."""
     return await images.build(BuildImage(context=str(lab.context), tags=(tag,)), lambda line: None)
+
+
+async def build_from_client(
+    lab: Lab, images: Images, request: BuildImage, say: Callable[[str], None] = print
+) -> str:
+    """Build as the command line does, which synchronises the context; returns the image's id."""
+    return (await build_on(NodeLink(images, lab.directory / "scratch").client, request, "", say))["id"]
 
 
 @dataclass(frozen=True)

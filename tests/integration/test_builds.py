@@ -9,7 +9,6 @@ import shutil
 import subprocess
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -17,15 +16,13 @@ from typing import Any
 
 import pytest
 
-from cli.builds.context_archive import pack
 from node_agent.images.buildah import Images
 from node_agent.images.builder import Commit
 from pyswarm.api.node_commands import BuildImage
 from pyswarm.errors import Invalid
-from pyswarm.host.unpacking import unpack
 from tests.builds.corpus import CASES, FAILED, RECORDED, base_build, builds, describe
 from tests.integration.image_lab import *  # noqa: F403  fixtures
-from tests.integration.image_lab import Lab
+from tests.integration.image_lab import Lab, build_from_client
 from tests.integration.registry_front import serving
 
 pytestmark = pytest.mark.root
@@ -52,13 +49,12 @@ async def test_the_image_is_buildkits(title: str, lab: Lab, images: Images, base
     await _provide_base(lab, images, base_archive)
     differences: list[str] = []
     for number, request in enumerate(builds(case, lab.directory / "case")):
-        sent = await asyncio.to_thread(_sent, request, lab.directory / f"received-{number}")
         if request.tags != ("result",):
-            await images.build(sent, print)
+            await images.build(request, print)
             continue
         expected = next(recorded)
         try:
-            await images.build(sent, print, own_context=True)
+            await build_from_client(lab, images, request)
         except Invalid as error:
             if expected != FAILED and case.get("refused", "\0") not in str(error):
                 differences.append(f"build {number} failed: {error}")
@@ -132,14 +128,6 @@ def _differences(
         for name in sorted({*found[part], *expected[part]} - set(known)):
             if found[part].get(name) != expected[part].get(name):
                 yield f"{name} is {found[part].get(name)}, with BuildKit {expected[part].get(name)}"
-
-
-def _sent(request: BuildImage, target: Path) -> BuildImage:
-    """Return the request with its context as the node receives it from the command line."""
-    target.mkdir()
-    with pack(Path(request.context), "") as file, tarfile.open(fileobj=file) as archive:
-        unpack(archive, target, modes=True)
-    return replace(request, context=str(target))
 
 
 async def _described(images: Images, request: BuildImage) -> Mapping[str, Any]:

@@ -41,7 +41,7 @@ from pyswarm.api import (
     NodeReply,
 )
 from pyswarm.clock import RandomIds, SystemClock
-from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.errors import Invalid, NotFound, PyswarmError
 from pyswarm.objects import Node, Object, Task, TaskStatus
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
@@ -75,6 +75,10 @@ class PlayedControl(Control):
     async def command(self, messages: AsyncIterator[NodeCommand], peer: Peer) -> AsyncIterator[NodeReply]:
         first = await anext(messages)
         self.played.asked.append((first.verb, json.loads(first.args)))
+        if first.verb == "image.build" and "mirror" in json.loads(first.args):
+            self.played.asked.pop()  # plays a node before 0.3.0, which takes only archives
+            yield NodeReply.of_error(Invalid("image.build: unknown arguments mirror"))
+            return
         if not first.eof and first.verb == "image.build":
             async for more in messages:
                 self.played.received += more.data

@@ -10,6 +10,7 @@ from node_agent.images.dockerfile.inputs import Contents, Image, Option
 
 CONTEXT = "pyswarm-heredocs"
 """The name of the additional context that holds `Translation.files`."""
+STAGE = "pyswarm-stage-"
 EMPTY = "empty"
 """An empty directory in that context."""
 _STEP = re.compile(r"(\[(\d+)/\d+\] )?STEP (\d+)/\d+: ")
@@ -36,6 +37,10 @@ class Translation:
     warnings: Sequence[str] = ()
     missing: Image | Contents | Option | None = None
     """The input that is needed to continue. If there is one, `stages` ends where the translation stopped."""
+    heading: str = ""
+    """If the last stage continues a stage of another translation: that stage's prefix in the output, like `[1/2] `."""
+    skipped: int = 0
+    """In that case, how many of the user's steps came before."""
 
     @property
     def text(self) -> str:
@@ -52,15 +57,25 @@ class Translation:
         steps, number = self.stages[int(found[2] or 1) - 1], int(found[3])
         if not 0 < number <= len(steps):
             return None
-        done, total = (sum(1 for step in part if step.original) for part in (steps[:number], steps))
+        done, total = (self.skipped + shown(part) for part in (steps[:number], steps))
         original = steps[number - 1].original
-        return f"{found[1] or ''}STEP {done}/{total}: {original}" if original else ""
+        return f"{self.heading or found[1] or ''}STEP {done}/{total}: {original}" if original else ""
 
     def restore_error(self, text: str) -> str:
         """Return buildah's error with the failed step as the user wrote it."""
         for step in (step for stage in self.stages for step in stage if step.original):
             text = text.replace(f'STEP "{step.text}"', f'STEP "{step.original}"')
         return text
+
+
+def shown(steps: Sequence[Step]) -> int:
+    """Return how many of the steps are the user's."""
+    return sum(1 for step in steps if step.original)
+
+
+def stage_name(number: int) -> str:
+    """Return the name that a stage has for buildah, which unlike BuildKit is case-sensitive."""
+    return f"{STAGE}{number}"
 
 
 def ignore_file(patterns: Iterable[tuple[str, bool]]) -> str:

@@ -16,7 +16,7 @@ from itertools import zip_longest
 from typing import Literal
 
 from node_agent.images.dockerfile.inputs import BaseImage, Contents, Image, Inputs, Missing, Option, require
-from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation
+from node_agent.images.dockerfile.output import CONTEXT, EMPTY, Step, Translation, stage_name
 from node_agent.images.dockerfile.run import add_file, one_line_script, translate_run
 from node_agent.images.dockerfile.stage import Stage
 from pyswarm.api.node_commands import BuildImage
@@ -132,20 +132,16 @@ class _Translator:
         platform = next(filter(None, platforms), self._platform)
         parent = self._find(base, len(self.stages))
         if parent is not None:
-            stage, reference = self.stages[parent].child(name), self._reference(parent)
+            stage, reference = self.stages[parent].child(name), stage_name(parent)
         else:
             image = BaseImage() if base == "scratch" else self._image(base, platform, self._base_use)
             stage, reference = Stage.from_image(name, image), image.id
-        stage.steps.append(Step(f"FROM {reference} AS {self._reference(len(self.stages))}", start.text))
+        stage.steps.append(Step(f"FROM {reference} AS {stage_name(len(self.stages))}", start.text))
         if self._platform != self._node and parent is None:  # the cache does not tell platforms apart
             stage.steps.append(Step(f"ARG {_identifier(self._platform)}=1"))
         self.stages.append(stage)
         stage.steps += [Step(self._declare(stage, key, value)) for key, value in stage.arguments.items()]
         return stage
-
-    def _reference(self, number: int) -> str:
-        """Return the name that a stage has for buildah, which unlike BuildKit is case-sensitive."""
-        return f"pyswarm-stage-{number}"
 
     def _image(self, name: str, platform: str, use: Literal["files", "base", "run"]) -> BaseImage:
         return require(self._inputs.images, Image(name, "" if platform == self._node else platform, use))
@@ -158,7 +154,7 @@ class _Translator:
                 f"an ONBUILD trigger of a base image reads from the stage {name}: that is not supported"
             )
         if number is not None:
-            return self._reference(number), number
+            return stage_name(number), number
         place = self._request.additional_contexts.get(name, "docker-image://")
         return (
             self._image(name, self._platform, "files").id if place.startswith("docker-image://") else name
@@ -170,10 +166,6 @@ class _Translator:
             return reference, require(
                 self._inputs.digests, Contents(name, path)
             ) if reference == name else reference
-        # buildah 1.28 mounts a stage without its last step if that came from the cache.
-        idle, steps = Step("ARG PYSWARM_MOUNTED"), self.stages[number].steps
-        if steps[-1] != idle:
-            steps.append(idle)
         return reference, require(self._inputs.digests, Contents(reference, stage=True))
 
     def _finish(self, stage: Stage) -> None:

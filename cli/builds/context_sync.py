@@ -1,0 +1,147 @@
+"""The client's side of context synchronisation (see `pyswarm.images.context_listing`)."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+import os
+import socket
+import tempfile
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import cast
+
+from pyswarm.errors import Invalid
+from pyswarm.images.context_listing import (
+    FRAME,
+    MAIN,
+    MOST_ENTRIES,
+    PART_DIGEST_SIZE,
+    hash_file,
+    part_digest,
+    scan,
+    split,
+)
+from pyswarm.images.dockerfiles import PACKED
+from pyswarm.images.dockerignore import ignore_file_of, included_names
+from pyswarm.remote.node_client import CHUNK
+
+SETTLED_NS = 3_000_000_000
+"""A file that changed less than this long ago could change again without getting another timestamp, so its digest is
+not remembered. The coarsest file systems count in steps of two seconds."""
+_MOST_REMEMBERED = 100
+"""The number of contexts whose digests are kept."""
+
+
+class KnownDigests:
+    """The digests of one context's files, kept in the user's cache directory so that unchanged files are not read.
+
+    A file counts as unchanged while its inode, size, modification time and change time are. No program can set the
+    change time, so a file whose modification time was restored is read again."""
+
+    def __init__(self, name: str) -> None:
+        cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")  # noqa: PTH111 - never raises
+        self._file = Path(cache, "pyswarm", "contexts", name)
+        self._settled = time.time_ns() - SETTLED_NS
+        self._before: dict[str, str] = {}
+        self._now: dict[str, str] = {}
+        with suppress(OSError, ValueError):
+            found: object = json.loads(self._file.read_bytes())
+            self._before = cast("dict[str, str]", found) if isinstance(found, dict) else {}
+
+    def digest(self, path: str, status: os.stat_result) -> str:
+        key = f"{path} {status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
+        digest = self._before.get(key) or hash_file(path, status)
+        if max(status.st_ctime_ns, status.st_mtime_ns) < self._settled:
+            self._now[key] = digest
+        return digest
+
+    def save(self) -> None:
+        """Keep the digests for the next build. Without a writable cache directory, that build reads the files again."""
+        if self._now == self._before:
+            return
+        directory = self._file.parent
+        with suppress(OSError):
+            directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+            with tempfile.NamedTemporaryFile("w", dir=directory, delete=False) as fresh:
+                fresh.write(json.dumps(self._now))
+            Path(fresh.name).replace(self._file)
+            for old in sorted(directory.iterdir(), key=os.path.getmtime)[:-_MOST_REMEMBERED]:
+                old.unlink()
+
+
+class LocalContext:
+    """A build context on this machine, with its additional contexts."""
+
+    def __init__(self, context: Path, dockerfile: str, further: Sequence[tuple[str, Path]] = ()) -> None:
+        """List the files. `further` has the folder in the mirror and the path of each additional context. Blocking.
+        Raises Invalid."""
+        folders = [(MAIN, context.resolve(), ignore_file_of(context.resolve(), dockerfile))]
+        folders += [(folder, place.resolve(), ignore_file_of(place, "")) for folder, place in further]
+        self.name = hashlib.sha256(ascii((socket.gethostname(), folders)).encode()).hexdigest()[:32]
+        """Identifies the mirror on the node."""
+        self.accepted = False
+        """Whether the node has begun the dialogue."""
+        self._paths = {PACKED: str(folders[0][1])} if further else {}
+        known = KnownDigests(self.name)
+        try:
+            for folder, place, ignore_file in folders:
+                root = self._paths[folder] = str(place)
+                self._paths |= {
+                    f"{folder}/{name}": f"{root}/{name}" for name in included_names(place, ignore_file)
+                }
+            self._listing = scan(self._paths.items(), known.digest)
+        except OSError as error:
+            raise _unreadable(error) from error
+        known.save()
+
+    @property
+    def can_be_mirrored(self) -> bool:
+        """False for a context with devices, named pipes or too many files."""
+        entries = self._listing.values()
+        return len(entries) <= MOST_ENTRIES and all(entry.kind != "special" for entry in entries)
+
+    async def dialogue(self, receive: Callable[[], Awaitable[bytes]]) -> AsyncGenerator[bytes]:
+        """Yield the messages that bring the node's mirror up to date. `receive` returns the node's next message."""
+        theirs = await receive()
+        self.accepted = True
+        for number, part in enumerate(split(self._listing)):
+            if part_digest(part) != theirs[number * PART_DIGEST_SIZE :][:PART_DIGEST_SIZE]:
+                yield json.dumps([number, part], separators=(",", ":")).encode()
+        yield b""
+        wanted: list[str] = []
+        while message := await receive():
+            wanted += json.loads(message)
+        messages = self._contents(wanted)
+        try:
+            while message := await asyncio.to_thread(next, messages, b""):
+                yield message
+        except OSError as error:
+            raise _unreadable(error) from error
+        yield b""
+
+    def _contents(self, wanted: Sequence[str]) -> Iterator[bytes]:
+        """Yield the files' frames, gathered into messages."""
+        message = bytearray()
+        for name in wanted:
+            if name not in self._listing or self._listing[name].kind != "file":
+                raise Invalid(f"the node asked for {name!r}, which is not a file of the build context")
+            with open(self._paths[name], "rb", buffering=0) as file:
+                while data := file.read(CHUNK):
+                    message += FRAME.pack(len(data))
+                    message += data
+                    if len(message) >= CHUNK:
+                        yield bytes(message)
+                        message.clear()
+            message += FRAME.pack(0)
+        yield bytes(message)
+
+
+def _unreadable(error: OSError) -> Invalid:
+    return Invalid(
+        f"cannot read {error.filename} of the build context: {error.strerror}. If the build does not need it, "
+        "add it to .dockerignore"
+    )

@@ -1,0 +1,66 @@
+"""Runs a project's builds concurrently, except those that use each other's images."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from compose.builds import Build, in_order
+from pyswarm.concurrency import run_concurrently
+from pyswarm.errors import Invalid
+from pyswarm.images.dockerfiles import bases
+from pyswarm.images.dockerignore import dockerfile_text
+from pyswarm.images.references import parse
+
+AT_ONCE = 4
+
+
+async def run_builds(builds: Sequence[Build], run: Callable[[Build], Awaitable[object]]) -> None:
+    """Call `run` once for each image. The first failure cancels the other builds."""
+    ordered = in_order(builds)
+    finished = [asyncio.Event() for _ in ordered]
+    turns = asyncio.Semaphore(AT_ONCE)
+
+    async def in_turn(number: int, earlier: Collection[int]) -> None:
+        for each in earlier:
+            await finished[each].wait()
+        async with turns:
+            await run(ordered[number])
+        finished[number].set()
+
+    async with run_concurrently(*(in_turn(*each) for each in enumerate(predecessors(ordered)))) as running:
+        await asyncio.gather(*running)
+
+
+def predecessors(builds: Sequence[Build]) -> Sequence[Collection[int]]:
+    """Return for each build the positions of the earlier ones that it waits for. Two builds keep their order if one
+    gives a name that the other uses or gives."""
+    given = [_names((each.image, *each.tags)) for each in builds]
+    used = [_used(each) for each in builds]
+
+    def uses(one: int, other: int) -> bool:
+        names = used[one]
+        return names is None or not given[other].isdisjoint(names | given[one])
+
+    return [[n for n in range(number) if uses(number, n) or uses(n, number)] for number in range(len(builds))]
+
+
+def _used(build: Build) -> frozenset[str] | None:
+    """Return the images that a build reads; None if its Dockerfile does not tell, or is behind a URL."""
+    try:
+        text = build.dockerfile_inline or dockerfile_text(Path(build.context), build.dockerfile)
+        named = bases(text, build.args)
+    except (Invalid, OSError):
+        return None
+    contexts = [place.removeprefix("docker-image://") for place in build.additional_contexts.values()]
+    return _names((*named, *contexts)) if all(named) else None
+
+
+def _names(references: Sequence[str]) -> frozenset[str]:
+    names: set[str] = set()
+    for reference in references:
+        with suppress(Invalid):
+            names.update(parse(reference).local_names)
+    return frozenset(names)

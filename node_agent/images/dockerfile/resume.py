@@ -1,0 +1,107 @@
+"""What the steps of a translated stage read, and the Dockerfile that continues a stage from a cached step."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from node_agent.images.dockerfile.output import CONTEXT, STAGE, Step, Translation, shown, stage_name
+from pyswarm.images.dockerfiles import mount_fields, sources
+from pyswarm.images.instructions import Instruction, instructions
+
+_URL = re.compile(r"https?://")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reads:
+    """What a step depends on besides its text and the image before it. The text of a step names images by their ids,
+    and has the digests of here-documents and of mounted files."""
+
+    stages: Sequence[str] = ()
+    context: str = ""
+    """The additional context that `files` are in; "" for the build context."""
+    files: Sequence[str] = ()
+    """Paths and patterns."""
+    arguments: bool = False
+    """Whether the values of the build arguments matter."""
+    remote: bool = False
+    """Whether it downloads files, which only buildah can compare."""
+    writes: bool = False
+    """Whether it can write to a context, which buildah 1.28 does not undo."""
+
+
+def reads(step: Step, contexts: Mapping[str, str]) -> Reads:
+    """Return what a step reads. `contexts` are the request's additional contexts."""
+    each = _parsed(step)
+    origins = sources(each)
+    found = Reads(
+        stages=[name for name in origins if name.startswith(STAGE) and name not in contexts],
+        arguments=each.keyword in ("RUN", "ARG") or "$" in step.text,
+    )
+    if each.keyword == "RUN":
+        mounts = [mount_fields(flag.removeprefix("--mount=")) for flag in each.flags]
+        binds = [fields for fields in mounts if fields.get("type") == "bind"]
+        return replace(found, writes=any("rw" in fields or fields.get("ro") == "false" for fields in binds))
+    origin = next(iter(origins), "")
+    if each.keyword not in ("COPY", "ADD") or origin == CONTEXT or (origin and origin not in contexts):
+        return found
+    paths = _sources(each)
+    return replace(found, context=origin, files=paths, remote=not paths or any(map(_URL.match, paths)))
+
+
+def _parsed(step: Step) -> Instruction:
+    each = next(iter(instructions(Translation(stages=[[step]]).text)))
+    return replace(each, keyword="ONBUILD", rest="") if each.onbuild else each
+
+
+def _sources(copy: Instruction) -> Sequence[str]:
+    """Return the sources of a COPY or ADD without their quotes; none if they cannot be read."""
+    try:
+        words = json.loads(copy.arguments) if copy.arguments.startswith("[") else copy.arguments.split()
+        return ["".join(shlex.split(word)) for word in words[:-1]]
+    except ValueError:
+        return ()
+
+
+def base_of(steps: Sequence[Step]) -> str:
+    """Return the image id, stage name or `scratch` that a stage begins with."""
+    return steps[0].text.split()[1]
+
+
+def last_resumable(steps: Sequence[Step]) -> int:
+    """Return the most steps after FROM that can be skipped while later ones still run.
+
+    A new FROM would run ONBUILD triggers and act on volumes, and ENTRYPOINT resets a CMD that is inherited."""
+    keywords = [step.text.partition(" ")[0].upper() for step in steps[1:]]
+    for number, keyword in enumerate(keywords):
+        if keyword in ("ONBUILD", "VOLUME") or (keyword == "CMD" and "ENTRYPOINT" in keywords[number:]):
+            return number
+    return len(keywords)
+
+
+def heading(translation: Translation, number: int) -> str:
+    """Return the prefix of a stage's steps in the output."""
+    return f"[{number + 1}/{len(translation.stages)}] " if len(translation.stages) > 1 else ""
+
+
+def resumed(
+    translation: Translation, number: int, done: int, image: str, stages: Mapping[str, str]
+) -> Translation:
+    """Return the Dockerfile for the steps of a stage that follow the first `done` after FROM, which gave `image`.
+    `stages` has the image of each stage that they read. Arguments are declared again, since no image keeps them."""
+    steps = translation.stages[number]
+    before, rest = steps[: done + 1], steps[done + 1 :]
+    needs_arguments = any(step.text.startswith("RUN ") or "$" in step.text for step in rest)
+    arguments = [Step(step.text) for step in before if needs_arguments and step.text.startswith("ARG ")]
+    return replace(
+        translation,
+        stages=[
+            *([Step(f"FROM {id} AS {name}")] for name, id in stages.items()),
+            [Step(f"FROM {image} AS {stage_name(number)}"), *arguments, *rest],
+        ],
+        heading=heading(translation, number),
+        skipped=shown(before),
+    )

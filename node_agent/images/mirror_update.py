@@ -1,0 +1,143 @@
+"""Change the files of a mirror from one listing to another. Blocking.
+
+A listing comes from a client, so it is checked before anything changes: every path is below a listed directory, and so
+nothing is ever written through a symbolic link."""
+
+# pathlib would take most of the time for a context of many small files.
+# ruff: noqa: PTH101, PTH102, PTH211
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Sequence
+from io import BufferedWriter
+from pathlib import Path
+
+from pyswarm.errors import Invalid
+from pyswarm.images.context_listing import FRAME, MOST_ENTRIES, PARTS, Entry, Listing, part_of
+
+_KINDS = ("directory", "file", "hardlink", "symlink")
+_TYPES = (str, int, int, str, str)
+
+
+def read_part(message: bytes) -> tuple[int, dict[str, Entry]]:
+    """Parse one part of a client's listing. Raises Invalid."""
+    try:
+        number, fields = json.loads(message)
+        part = {path: Entry(*entry) for path, entry in fields.items()}
+        if (
+            type(number) is int
+            and 0 <= number < PARTS
+            and all(_is_valid(number, *each) for each in part.items())
+        ):
+            return number, part
+    except (ValueError, TypeError, AttributeError):
+        pass
+    raise Invalid("the listing of the build context is malformed")
+
+
+def _is_valid(number: int, path: str, entry: Entry) -> bool:
+    return (
+        tuple(map(type, entry)) == _TYPES
+        and entry.kind in _KINDS
+        and 0 <= entry.mode <= 0o7777
+        and abs(entry.mtime_ns) < 2**80
+        and b"\0" not in os.fsencode(path + entry.link)
+        and {"", ".", ".."}.isdisjoint(path.split("/"))
+        and part_of(path) == number
+    )
+
+
+class MirrorUpdate:
+    """One update: `begin`, then `write` with the contents of the `wanted` files, then `finish`."""
+
+    def __init__(self, root: Path, old: Listing, parts: Sequence[Listing]) -> None:
+        """Plan the update to the listing with these parts. Raises Invalid if that is not a tree of files."""
+        self._root = root
+        self._old = old
+        new = self._new = {path: entry for part in parts for path, entry in part.items()}
+        _check_tree(new)
+        replaced = {
+            path for path, entry in old.items() if path not in new or not _is_reusable(entry, new[path])
+        }
+        replaced |= {
+            path for path, entry in old.items() if entry.kind == "hardlink" and entry.link in replaced
+        }
+        self._removed = sorted(replaced, reverse=True)
+        self._created = sorted(path for path in new if path in replaced or path not in old)
+        self.wanted = [path for path in self._created if new[path].kind == "file"]
+        self.as_listed = True
+        """Whether the files arrived as they were listed. A file may change on the client in between."""
+        self._complete = 0
+        self._file: BufferedWriter | None = None
+        self._digest = hashlib.sha256()
+
+    def begin(self) -> None:
+        for path in self._removed:
+            (os.rmdir if self._old[path].kind == "directory" else os.unlink)(self._at(path))
+        for path in self._created:
+            if self._new[path].kind == "directory":
+                os.mkdir(self._at(path))
+
+    def write(self, message: bytes) -> None:
+        """Write the frames of one message."""
+        rest = memoryview(message)
+        while rest:
+            if self._complete == len(self.wanted) or len(rest) < FRAME.size:
+                raise Invalid("the files of the build context do not match its listing")
+            path, end = self.wanted[self._complete], FRAME.size + FRAME.unpack_from(rest)[0]
+            data, rest = rest[FRAME.size : end], rest[end:]
+            if self._file is None:
+                self._file, self._digest = open(self._at(path), "xb"), hashlib.sha256()  # noqa: SIM115 - see `close`
+            self._file.write(data)
+            self._digest.update(data)
+            if end == FRAME.size:
+                self.close()
+                self._complete += 1
+                if (digest := self._digest.hexdigest()) != self._new[path].digest:
+                    self._new[path], self.as_listed = self._new[path]._replace(digest=digest), False
+
+    def finish(self) -> dict[str, Entry]:
+        """Create the links, set modes and times, and return the listing of what is now on disk."""
+        if self._complete < len(self.wanted):
+            raise Invalid("the files of the build context do not match its listing")
+        new = self._new
+        for path in self._created:
+            if new[path].kind == "symlink":
+                os.symlink(new[path].link, self._at(path))
+            elif new[path].kind == "hardlink":
+                os.link(self._at(new[path].link), self._at(path))
+                new[path] = new[path]._replace(digest=new[new[path].link].digest)
+        touched = {path for path, entry in new.items() if self._old.get(path) != entry}.union(self._created)
+        touched.update(path.rpartition("/")[0] for path in (*self._removed, *self._created))
+        for path in sorted(touched & new.keys(), reverse=True):
+            if new[path].kind != "symlink":
+                os.chmod(self._at(path), new[path].mode)
+            os.utime(self._at(path), ns=(new[path].mtime_ns, new[path].mtime_ns), follow_symlinks=False)
+        return new
+
+    def close(self) -> None:
+        file, self._file = self._file, None
+        if file is not None:
+            file.close()
+
+    def _at(self, path: str) -> str:
+        return f"{self._root}/{path}"
+
+
+def _is_reusable(old: Entry, new: Entry) -> bool:
+    """Return whether two entries differ in nothing but mode and time."""
+    return (old.kind, old.digest, old.link) == (new.kind, new.digest, new.link)
+
+
+def _check_tree(listing: Listing) -> None:
+    if len(listing) > MOST_ENTRIES:
+        raise Invalid(f"a synchronised build context cannot have more than {MOST_ENTRIES} files")
+    directories = {"", *(path for path, entry in listing.items() if entry.kind == "directory")}
+    for path, entry in listing.items():
+        if path.rpartition("/")[0] not in directories:
+            raise Invalid(f"the listing of the build context has {path!r}, but not its directory")
+        if entry.kind == "hardlink" and listing.get(entry.link) != entry._replace(kind="file", link=""):
+            raise Invalid(f"the listing of the build context has the link {path!r}, but not its file")

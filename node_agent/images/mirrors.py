@@ -1,0 +1,154 @@
+"""The node's copies of its clients' build contexts, and its side of the dialogue that updates one.
+
+A mirror's listing is kept only in memory. After a restart or a broken transfer it is read from the files again, so it
+never describes anything but what is on disk, and the files that arrived need not travel twice."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import re
+import shutil
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, closing
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from node_agent.images.context_files import ContextFiles, read_listing
+from node_agent.images.mirror_update import MirrorUpdate, read_part
+from pyswarm.clock import Clock
+from pyswarm.concurrency import unbroken
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.images.context_listing import MOST_ENTRIES, Entry, part_digest, split
+
+MOST_MIRRORS = 32
+UNUSED_FOR = 7 * 86_400.0
+"""Seconds after which an unused mirror is removed."""
+_NAME = re.compile(r"[0-9a-f]{32}")
+_PATHS_PER_MESSAGE = 500
+
+Send = Callable[[bytes], Awaitable[None]]
+
+
+@dataclass(slots=True)
+class _Mirror:
+    root: Path
+    listing: dict[str, Entry] | None = None
+    parts: list[dict[str, Entry]] = field(default_factory=list[dict[str, Entry]])
+    digests: list[bytes] = field(default_factory=list[bytes])
+    changing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    builds: int = 0
+    """How many builds are reading the files."""
+    build_ended: asyncio.Event = field(default_factory=asyncio.Event)
+    users: int = 0
+    """How many requests are using the mirror or waiting for it."""
+
+    def load(self) -> None:
+        self.root.mkdir(exist_ok=True)
+        listing = read_listing(self.root)
+        self.parts = split(listing)
+        self.digests = [part_digest(part) for part in self.parts]
+        self.listing = listing
+
+
+class Mirrors:
+    def __init__(self, directory: Path, clock: Clock) -> None:
+        self.directory = directory
+        self._clock = clock
+        self._mirrors: dict[str, _Mirror] = {}
+        """The least recently used comes first."""
+
+    @asynccontextmanager
+    async def updated(
+        self, name: str, send: Send, messages: AsyncIterator[bytes]
+    ) -> AsyncGenerator[ContextFiles]:
+        """Bring a mirror up to date with a client's files, and keep it unchanged while the block runs. Builds of the
+        same files share it; a build of other files waits for them."""
+        if not _NAME.fullmatch(name):
+            raise Invalid(f"mirror: {name!r} is not 32 hexadecimal digits")
+        self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        async with self._using(name) as mirror:
+            async with mirror.changing:
+                try:
+                    listing = await self._update(mirror, send, messages)
+                except OSError as error:
+                    raise Unavailable(f"cannot store the build context on the node: {error}") from error
+                os.utime(mirror.root, (self._clock.now(), self._clock.now()))
+                mirror.builds += 1
+            try:
+                yield ContextFiles(mirror.root, listing)
+            finally:
+                mirror.builds -= 1
+                mirror.build_ended.set()
+        await self.prune(self._clock.now() - UNUSED_FOR)
+
+    @asynccontextmanager
+    async def _using(self, name: str) -> AsyncGenerator[_Mirror]:
+        mirror = self._mirrors[name] = self._mirrors.pop(name, None) or _Mirror(self.directory / name)
+        mirror.users += 1
+        try:
+            yield mirror
+        finally:
+            mirror.users -= 1
+            self._forget_listings()
+
+    def _forget_listings(self) -> None:
+        """Keep no more entries in memory than the largest context has."""
+        entries = 0
+        for name, mirror in reversed(list(self._mirrors.items())):
+            entries += len(mirror.listing or ())
+            if not mirror.users and (entries > MOST_ENTRIES or mirror.listing is None):
+                del self._mirrors[name]
+
+    async def _update(self, mirror: _Mirror, send: Send, messages: AsyncIterator[bytes]) -> dict[str, Entry]:
+        if mirror.listing is None:
+            await unbroken(asyncio.to_thread(mirror.load))
+        assert mirror.listing is not None
+        await send(b"".join(mirror.digests))
+        parts, changed, size = list(mirror.parts), set[int](), 0
+        while message := await anext(messages):
+            number, part = read_part(message)
+            parts[number], size = part, size + len(part)
+            changed.add(number)
+            if size > MOST_ENTRIES:
+                raise Invalid(f"a synchronised build context cannot have more than {MOST_ENTRIES} files")
+        if not changed:
+            await send(b"")
+            await anext(messages)
+            return mirror.listing
+        update = await asyncio.to_thread(MirrorUpdate, mirror.root, mirror.listing, parts)
+        while mirror.builds:
+            mirror.build_ended.clear()
+            await mirror.build_ended.wait()
+        mirror.listing = None
+        with closing(update):
+            for start in range(0, len(update.wanted), _PATHS_PER_MESSAGE):
+                await send(json.dumps(update.wanted[start : start + _PATHS_PER_MESSAGE]).encode())
+            await send(b"")
+            await unbroken(asyncio.to_thread(update.begin))
+            while message := await anext(messages):
+                await unbroken(asyncio.to_thread(update.write, message))
+            listing = await unbroken(asyncio.to_thread(update.finish))
+        if update.as_listed:
+            digests = await asyncio.to_thread(
+                lambda: {number: part_digest(parts[number]) for number in changed}
+            )
+            mirror.digests = [digests.get(number, digest) for number, digest in enumerate(mirror.digests)]
+            mirror.parts, mirror.listing = parts, listing
+        return listing
+
+    async def prune(self, before: float) -> None:
+        """Remove the mirrors that were last used before this Unix time, and the oldest ones beyond MOST_MIRRORS."""
+        roots = self.directory.iterdir() if self.directory.is_dir() else ()
+        idle = [
+            root for root in roots if root.name not in self._mirrors or not self._mirrors[root.name].users
+        ]
+        newest_first = sorted(((root.stat().st_mtime, root.name) for root in idle), reverse=True)
+        for number, (used, name) in enumerate(newest_first):
+            if used < before or number >= MOST_MIRRORS:
+                async with self._using(name) as mirror:
+                    if mirror.users == 1:
+                        async with mirror.changing:
+                            mirror.listing = None
+                            await unbroken(asyncio.to_thread(shutil.rmtree, mirror.root, ignore_errors=True))

@@ -1,0 +1,178 @@
+"""Build a translated Dockerfile stage by stage, giving buildah only the steps that the cache does not have."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import shutil
+import subprocess
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
+
+from node_agent.images.context_files import ContextFiles
+from node_agent.images.dockerfile import Step, Translation, resume
+from node_agent.images.dockerfile.output import STAGE, shown
+from node_agent.images.library import Library
+from node_agent.images.program import Progress
+from node_agent.images.step_cache import StepCache
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.concurrency import unbroken
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.images.references import parse
+
+Build = Callable[[BuildImage, Translation], Awaitable[str]]
+"""Runs buildah and returns the id of the image."""
+
+_CACHE_RACE = "checking if cached image exists"
+"""Part of buildah's error when it comes across an image that a concurrent build has only half written."""
+_ATTEMPTS = 3
+
+
+class StageBuilder:
+    """The stages of one build."""
+
+    def __init__(
+        self,
+        library: Library,
+        cache: StepCache,
+        request: BuildImage,
+        files: ContextFiles | None,
+        build: Build,
+        progress: Progress,
+    ) -> None:
+        """Without `files` the context may change at any time, and only buildah can tell whether a COPY is cached."""
+        self._library = library
+        self._cache = cache
+        # A translation includes the labels and the target, and its base images have been pulled.
+        self._request = replace(request, labels={}, target="", pull=False)
+        self._files = files
+        self._build = build
+        self._progress = progress
+        self._built: dict[str, str] = {}
+
+    async def target(self, translation: Translation) -> str:
+        """Build the last stage, give it the request's tags and return its id."""
+        image_id = await self._stage(translation, len(translation.stages) - 1, final=True)
+        for tag in self._request.tags:
+            await self._library.names.give(image_id, parse(tag).made_name)
+        return image_id
+
+    async def image_of(self, translation: Translation, name: str) -> str:
+        """Return the image of a stage, which is built once. An image's id or `scratch` is returned as it is."""
+        if name.startswith(STAGE) and name not in self._built:
+            self._built[name] = await self._stage(translation, int(name.removeprefix(STAGE)), final=False)
+        return self._built.get(name, name)
+
+    async def files_digest(self, place: str, sources: Sequence[str]) -> str:
+        """Return a digest of files in the context at `place`; "" if they may change during the build."""
+        return await self._files.digest(place, sources) if self._files is not None else ""
+
+    async def _stage(self, translation: Translation, number: int, *, final: bool) -> str:
+        steps = translation.stages[number]
+        base = await self.image_of(translation, resume.base_of(steps))
+        reads = [resume.reads(step, self._request.additional_contexts) for step in steps[1:]]
+        inputs = [await self._inputs(translation, steps[: n + 2], each) for n, each in enumerate(reads)]
+        async with AsyncExitStack() as running:
+            images = self._cached(base, inputs)
+            if len(images) <= len(inputs):
+                await running.enter_async_context(self._cache.lock(_key(images[-1], inputs[len(images) - 1])))
+                images = self._cached(base, inputs)
+            done = len(images) - 1
+            complete = done == len(inputs) and not (final and images[-1] == "scratch")
+            done = done if complete else min(done, resume.last_resumable(steps))
+            self._report(resume.heading(translation, number), steps, images[: done + 1])
+            if complete:
+                return images[-1]
+            stages = {name: self._built[name] for each in reads[done:] for name in each.stages}
+            rest = resume.resumed(translation, number, done, images[done], stages)
+            request = self._request if final else replace(self._request, tags=())
+            image_id = await self._run(request, rest, writes=any(each.writes for each in reads[done:]))
+            self._record(images[done], image_id, len(rest.stages[-1]) - 1, inputs[done:])
+            return image_id
+
+    async def _inputs(self, translation: Translation, steps: Sequence[Step], reads: resume.Reads) -> str:
+        """Return a text with everything but the previous image that the last of `steps` depends on; "" if unknown."""
+        request = self._request
+        stages = [await self.image_of(translation, name) for name in reads.stages]
+        place = request.additional_contexts[reads.context] if reads.context else request.context
+        files = await self.files_digest(place, reads.files) if reads.files else "none"
+        declared = [step.text for step in steps if reads.arguments and step.text.startswith("ARG ")]
+        arguments = [(text, translation.arguments.get(text.removeprefix("ARG "))) for text in declared]
+        known = files and not reads.remote
+        return ascii((steps[-1].text, request.platforms, stages, files, arguments)) if known else ""
+
+    def _cached(self, base: str, inputs: Sequence[str]) -> list[str]:
+        """Return the base and the images of the first steps, as far as the cache has them. To export its cache, buildah
+        has to see every step."""
+        images = [base]
+        for each in () if self._request.no_cache or self._request.cache_to else inputs:
+            if not each or not (image_id := self._cache.find(_key(images[-1], each))):
+                break
+            images.append(image_id)
+        return images
+
+    def _report(self, heading: str, steps: Sequence[Step], images: Sequence[str]) -> None:
+        """Print the steps that are skipped as buildah would."""
+        total, count = shown(steps), 0
+        for number, (step, image_id) in enumerate(zip(steps, images, strict=False)):
+            if step.original:
+                count += 1
+                self._progress(f"{heading}STEP {count}/{total}: {step.original}")
+                if number:
+                    self._progress(f"--> Using cache {image_id}")
+
+    async def _run(self, request: BuildImage, rest: Translation, *, writes: bool) -> str:
+        async with self._writable(request, needed=writes or request.privileged) as request:
+            for _ in range(_ATTEMPTS - 1):
+                try:
+                    return await self._build(request, rest)
+                except Invalid as error:
+                    if _CACHE_RACE not in str(error):
+                        raise
+            return await self._build(request, rest)
+
+    @asynccontextmanager
+    async def _writable(self, request: BuildImage, *, needed: bool) -> AsyncGenerator[BuildImage]:
+        """Yield the request, with a copy of its contexts if steps could change files that the cache keys describe."""
+        files = self._files
+        if not needed or files is None:
+            yield request
+            return
+        with self._library.buildah.scratch("writable") as work:
+            copy = work / "copy"
+
+            def moved(place: str) -> str:
+                return place if (folder := files.folder_of(place)) is None else str(copy / folder)
+
+            try:
+                await unbroken(asyncio.to_thread(_copy_tree, str(files.root), str(copy)))
+                further = {name: moved(place) for name, place in request.additional_contexts.items()}
+                yield replace(request, context=moved(request.context), additional_contexts=further)
+            finally:
+                await unbroken(asyncio.to_thread(shutil.rmtree, copy, ignore_errors=True))
+
+    def _record(self, start: str, result: str, ran: int, inputs: Sequence[str]) -> None:
+        """Record the images of a buildah run of `ran` steps from `start`, whose last steps have these inputs.
+
+        They are read from the store and not from buildah's output, into which a step can print anything. Each step adds
+        one image and one entry to the history. If that is not what is found, nothing is recorded."""
+        store = self._library.store
+        image = self._library.get(result)
+        chain = [image, *store.ancestors(image)][: len(inputs)][::-1]
+        before = store.raw_config(self._library.get(start)) if start != "scratch" else {}
+        first = len(before.get("history") or ()) + ran - len(inputs) + 1
+        lengths = [len(store.raw_config(each).get("history") or ()) for each in chain]
+        if lengths == list(range(first, first + len(inputs))):
+            ids = [start, *(each.id for each in chain)]
+            self._cache.record({_key(ids[n], each): ids[n + 1] for n, each in enumerate(inputs) if each})
+
+
+def _key(parent: str, inputs: str) -> str:
+    return hashlib.sha256(f"{parent} {inputs}".encode()).hexdigest()
+
+
+def _copy_tree(source: str, target: str) -> None:
+    done = subprocess.run(["cp", "-a", "--reflink=auto", source, target], capture_output=True, check=False)
+    if done.returncode:
+        raise Unavailable(f"cannot copy the build context: {done.stderr.decode(errors='replace').strip()}")

@@ -1,0 +1,48 @@
+"""The index of the build cache: which image a step gave, by a key that covers everything the step depends on.
+
+buildah finds a cached COPY only after it has copied the files again, and mounts a container for every cached step. A
+lookup here costs neither."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import cast
+from weakref import WeakValueDictionary
+
+from node_agent.images.store import ImageStore
+
+
+class StepCache:
+    def __init__(self, file: Path, store: ImageStore) -> None:
+        self._file = file
+        self._store = store
+        self._known: dict[str, str] | None = None
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
+
+    def find(self, key: str) -> str:
+        """Return the id of the step's image; "" if it is unknown or has been removed."""
+        image_id = self._index().get(key, "")
+        return image_id if image_id and self._store.has(image_id) else ""
+
+    def record(self, images: Mapping[str, str]) -> None:
+        """Add image ids by their keys, and forget the images that have left the store."""
+        kept = {image.id for image in self._store.images()}
+        self._known = {key: id for key, id in {**self._index(), **images}.items() if id in kept}
+        fresh = self._file.with_suffix(".new")
+        fresh.write_text(json.dumps(self._known))
+        fresh.replace(self._file)
+
+    def lock(self, key: str) -> asyncio.Lock:
+        """Return the lock that keeps concurrent builds from running the same step twice."""
+        return self._locks.setdefault(key, asyncio.Lock())
+
+    def _index(self) -> Mapping[str, str]:
+        if self._known is None:
+            try:
+                self._known = cast("dict[str, str]", json.loads(self._file.read_bytes()))
+            except (FileNotFoundError, ValueError):
+                self._known = {}
+        return self._known

@@ -1,0 +1,142 @@
+"""The listing of a build context: every file's type, mode, modification time and content digest.
+
+A client and a node compare listings to find the files that must travel, and the node derives its cache keys from one.
+A listing is compared in parts, so that a small change costs little traffic in a context of any size.
+
+The dialogue, in which each list of messages ends with an empty one:
+
+    node:    the digest of each part of its mirror's listing
+    client:  each part that differs, as JSON `[number, {path: entry}]`
+    node:    the paths of the files whose content it lacks, as JSON lists
+    client:  those files, in order, as frames of FRAME and that many bytes; an empty frame ends a file
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import posixpath
+import re
+import stat
+import struct
+import zlib
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Literal, NamedTuple
+
+PARTS = 256
+PART_DIGEST_SIZE = 16
+MOST_ENTRIES = 200_000
+"""The size of the largest context that is synchronised. A node keeps the listing in memory."""
+FRAME = struct.Struct("!I")
+MAIN = "context"
+"""The folder of a mirror that holds the build context itself."""
+_READ = 1024 * 1024
+_UNPREDICTABLE = re.compile(r"[\[\\$]|\*\*|(^|/)\.\.(/|$)")
+"""Matches a source whose files are not worked out here."""
+
+
+class Entry(NamedTuple):
+    """One path of a listing. It has no owner, because a build sees every file of its context as root's."""
+
+    kind: Literal["directory", "file", "hardlink", "symlink", "special"]
+    mode: int
+    mtime_ns: int
+    digest: str = ""
+    """The SHA-256 of a file's content."""
+    link: str = ""
+    """The target of a symbolic link, or the listed file that a hard link shares its content with."""
+
+
+Listing = Mapping[str, Entry]
+Hasher = Callable[[str, os.stat_result], str]
+"""Returns the digest of the file at a path."""
+
+
+def hash_file(path: str, status: os.stat_result) -> str:
+    """Return the digest of a file's content."""
+    digest = hashlib.sha256()
+    with open(path, "rb", buffering=0) as file:
+        while data := file.read(min(status.st_size + 1, _READ)):
+            digest.update(data)
+    return digest.hexdigest()
+
+
+def scan(files: Iterable[tuple[str, str]], hasher: Hasher = hash_file) -> dict[str, Entry]:
+    """Return the listing of (name in the listing, path on disk) pairs, without sockets. Blocking. Raises OSError."""
+    listing: dict[str, Entry] = {}
+    linked: dict[tuple[int, int], str] = {}
+    for name, path in files:
+        status = os.lstat(path)
+        mode, mtime = stat.S_IMODE(status.st_mode), status.st_mtime_ns
+        if stat.S_ISREG(status.st_mode):
+            first = linked.setdefault((status.st_dev, status.st_ino), name) if status.st_nlink > 1 else name
+            listing[name] = (
+                Entry("file", mode, mtime, hasher(path, status))
+                if first == name
+                else listing[first]._replace(kind="hardlink", link=first)
+            )
+        elif stat.S_ISDIR(status.st_mode):
+            listing[name] = Entry("directory", mode, mtime)
+        elif stat.S_ISLNK(status.st_mode):
+            listing[name] = Entry("symlink", 0o777, mtime, link=os.readlink(path))  # noqa: PTH115 - Path would normalise it
+        elif not stat.S_ISSOCK(status.st_mode):
+            listing[name] = Entry("special", status.st_mode, mtime, link=str(status.st_rdev))
+    return listing
+
+
+def part_of(path: str) -> int:
+    return zlib.crc32(path.encode(errors="surrogateescape")) % PARTS
+
+
+def split(listing: Listing) -> list[dict[str, Entry]]:
+    """Return the parts of a listing."""
+    parts: list[dict[str, Entry]] = [{} for _ in range(PARTS)]
+    for path, entry in listing.items():
+        parts[part_of(path)][path] = entry
+    return parts
+
+
+def part_digest(part: Listing) -> bytes:
+    return hashlib.sha256(json.dumps(part, sort_keys=True).encode()).digest()[:PART_DIGEST_SIZE]
+
+
+def sources_digest(listing: Listing, folder: str, sources: Sequence[str]) -> str:
+    """Return a digest that changes whenever a COPY of these sources from `folder` ("" for the root) could copy anything
+    else. As in Docker, modification times do not count.
+
+    If a source leads through a symbolic link or has a rare kind of pattern, the digest covers the whole folder."""
+    prefix = f"{folder}/" if folder else ""
+    paths = [path for path in listing if path.startswith(prefix)]
+    patterns = [_components(source) for source in sources]
+    if all(patterns) and not any(map(_UNPREDICTABLE.search, sources)):
+        reached = re.compile("|".join(_regex(each, "(?:/.*)?") for each in patterns), re.DOTALL)
+        followed = re.compile("|".join(_regex(each, "") for each in patterns), re.DOTALL)
+        chosen = [path for path in paths if reached.fullmatch(path, len(prefix))]
+        if not any(
+            listing[path].kind == "symlink" and followed.fullmatch(path, len(prefix)) for path in chosen
+        ):
+            paths = chosen
+    digest = hashlib.sha256()
+    for path in sorted(paths):
+        kind, mode, _, content, link = listing[path]
+        link = link.removeprefix(prefix) if kind == "hardlink" else link
+        digest.update(
+            f"{path[len(prefix) :]}\0{kind}\0{mode}\0{content}\0{link}\0".encode(errors="surrogateescape")
+        )
+    return digest.hexdigest()
+
+
+def _components(source: str) -> Sequence[str]:
+    return [name for name in posixpath.normpath(f"/{source}").split("/") if name]
+
+
+def _regex(components: Sequence[str], below: str) -> str:
+    """Return a regular expression for the paths that a pattern matches and their parents. A component matches by its
+    text before the first and after the last wildcard, which may match too much but never too little."""
+    tail = below
+    for component in reversed(components):
+        first, *rest = map(re.escape, re.split("[*?]", component))
+        name = f"{first}[^/]*{rest[-1]}" if rest else first
+        tail = f"(?:/{name}{tail})?"
+    return f"(?:{tail.removeprefix('(?:/').removesuffix('?')}"

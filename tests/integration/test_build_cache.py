@@ -1,0 +1,104 @@
+"""Cached steps never reach buildah, and the cache never gives a stale image. The corpus has more kinds of change."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from node_agent.images.buildah import Images
+from node_agent.images.program import Buildah
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.errors import Invalid
+from tests.integration.image_lab import *  # noqa: F403  fixtures
+from tests.integration.image_lab import Lab, build_from_client
+
+pytestmark = pytest.mark.root
+
+SHELL = "FROM scratch\nCOPY busybox /bin/sh\n"
+
+
+@pytest.fixture
+def given(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The steps that buildah has been given, without FROM; and the names of its other commands."""
+    steps: list[str] = []
+    run = Buildah.run
+
+    async def noting(self: Buildah, command: str, *arguments: str, **options: Any) -> str:
+        files = [Path(each.removeprefix("--file=")) for each in arguments if each.startswith("--file=")]
+        lines = files[0].read_text().splitlines() if files else [command]
+        steps.extend(line for line in lines if not line.startswith("FROM "))
+        return await run(self, command, *arguments, **options)
+
+    monkeypatch.setattr(Buildah, "run", noting)
+    return steps
+
+
+def _request(lab: Lab, text: str, tag: str = "app", **options: Any) -> BuildImage:
+    return BuildImage(context=str(lab.context), dockerfile_inline=text, tags=(tag,), **options)
+
+
+async def _file(images: Images, name: str, tag: str = "app") -> str:
+    return (await images.mount(await images.ensure(tag, "never", "")) / name).read_text()
+
+
+async def test_only_the_steps_from_the_first_change_on_run(
+    lab: Lab, images: Images, given: list[str]
+) -> None:
+    text = f"{SHELL}ARG A\nCOPY app /app\nRUN read v </app; echo $A $v >/out\n"
+    request = _request(lab, text, args={"A": "a"})
+    (lab.context / "app").write_text("1\n")
+    first = await build_from_client(lab, images, request)
+    given.clear()
+    (lab.context / "unused").touch()
+    lines: list[str] = []
+    images = Images(lab.paths)  # as after a restart
+    assert await build_from_client(lab, images, request, lines.append) == first
+    assert given == []
+    assert lines[-2:] == [f"STEP 5/5: {text.splitlines()[-1]}", f"--> Using cache {first}"]
+
+    (lab.context / "app").write_text("2\n")
+    lines.clear()
+    await build_from_client(lab, images, request, lines.append)
+    assert given == ["ARG A", *text.splitlines()[-2:]]
+    assert [line for line in lines if line.startswith("STEP")] == [
+        f"STEP {number}/5: {step}" for number, step in enumerate(text.splitlines(), 1)
+    ]
+    assert await _file(images, "out") == "a 2\n"
+
+    (lab.context / "app").write_text("1\n")
+    assert await build_from_client(lab, images, request) == first
+    assert (await images.ensure("app", "never", "")).id == first
+    await images.release([])
+    await images.prune(all_images=True)
+    assert not list(images.mirrors.directory.iterdir())
+    await build_from_client(lab, images, request)
+    assert await _file(images, "out") == "a 1\n"
+
+
+async def test_a_continued_stage_keeps_its_command_and_runs_no_trigger(lab: Lab, images: Images) -> None:
+    text = 'FROM scratch\nCMD ["kept"]\nCOPY app /\nENTRYPOINT ["run"]\nONBUILD RUN false\n'
+    for content, label in ("aa", "ba", "bb"):
+        (lab.context / "app").write_text(content)
+        image = await build_from_client(lab, images, _request(lab, text, labels={"l": label}))
+        config = (await images.inspect(image))["Config"]
+        assert (config["Cmd"], config["OnBuild"], config["Labels"]) == (["kept"], ["RUN false"], {"l": label})
+
+
+async def test_a_step_cannot_change_the_mirror(lab: Lab, images: Images) -> None:
+    (lab.context / "app").write_text("original")
+    with pytest.raises(Invalid, match="exit status 3"):
+        await build_from_client(
+            lab, images, _request(lab, f"{SHELL}RUN --mount=target=/c,rw echo x >/c/app && exit 3")
+        )
+    await build_from_client(lab, images, _request(lab, "FROM scratch\nCOPY app /"))
+    assert await _file(images, "app") == "original"
+
+
+async def test_concurrent_builds_run_a_common_step_once(lab: Lab, images: Images, given: list[str]) -> None:
+    requests = [_request(lab, f"{SHELL}RUN echo {name} >/out", name) for name in "ab"]
+    await asyncio.gather(*(build_from_client(lab, images, request) for request in requests))
+    assert given.count("COPY busybox /bin/sh") == 1
+    assert [await _file(images, "out", name) for name in "ab"] == ["a\n", "b\n"]

@@ -1,0 +1,279 @@
+"""A node's mirror of a build context equals the client's files, and only changes travel."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import random
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cli.builds import context_sync
+from cli.builds.parallel import predecessors, run_builds
+from cli.builds.submit import build_on
+from compose.builds import Build
+from node_agent.images.context_files import read_listing
+from node_agent.images.mirror_update import MirrorUpdate, read_part
+from node_agent.images.mirrors import Mirrors
+from pyswarm.api.node_commands import BuildImage
+from pyswarm.clock import SystemClock
+from pyswarm.errors import Invalid, Unavailable
+from pyswarm.images.context_listing import Entry, hash_file, part_of, sources_digest
+from tests.unit.node_link import NodeLink
+
+
+class Node:
+    """Real mirrors, and a builder that only looks at its context."""
+
+    def __init__(self, directory: Path) -> None:
+        self.mirrors = Mirrors(directory / "mirrors", SystemClock())
+        self.link = NodeLink(self, directory / "scratch")
+        self.seen: list[dict[str, Entry]] = []
+        self.request = BuildImage(context="")
+        self.may_finish = asyncio.Event()
+        self.may_finish.set()
+        self.started: asyncio.Queue[None] = asyncio.Queue()
+
+    async def build(self, request: BuildImage, progress: Any, **options: Any) -> str:
+        self.started.put_nowait(None)
+        await self.may_finish.wait()
+        self.request = request
+        self.seen.append(read_listing(Path(request.context)))
+        if files := options.get("files"):
+            assert await files.digest(request.context, ["."]) == sources_digest(self.seen[-1], "", ["."])
+        return "id"
+
+    async def sync(self, context: Path, **options: Any) -> int:
+        """Build, and return the bytes that travelled."""
+        self.link.bytes = 0
+        await build_on(self.link.client, BuildImage(context=str(context), **options), "", print)
+        return self.link.bytes
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Node:
+    return Node(tmp_path)
+
+
+@pytest.fixture
+def context(tmp_path: Path) -> Path:
+    (directory := tmp_path / "project").mkdir()
+    (directory / "Dockerfile").write_text("FROM scratch\n")
+    return directory
+
+
+async def test_only_changes_travel_also_after_a_restart(node: Node, context: Path, tmp_path: Path) -> None:
+    (context / "large").write_bytes(os.urandom(1_000_000))
+    for number in range(300):
+        (context / f"small-{number}").write_text(str(number))
+    assert await node.sync(context) > 1_000_000
+    assert await node.sync(context) < 5_000
+    (context / "small-1").write_text("changed")
+    (context / "large").chmod(0o600)
+    os.utime(context / "large", (1, 1))
+    assert await node.sync(context) < 7_000
+    assert node.seen[-1] == read_listing(context)
+    assert await Node(tmp_path).sync(context) < 5_000
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_the_mirror_follows_any_change(node: Node, context: Path, seed: int) -> None:
+    rng = random.Random(seed)
+    for _ in range(25):
+        for _ in range(rng.randint(1, 4)):
+            real = [
+                context,
+                *(context / name for name, e in read_listing(context).items() if e.kind == "directory"),
+            ]
+            path = rng.choice(real) / rng.choice(["a", "b", "c d", "\udcff"])
+            action = rng.choice(
+                ["write", "write", "mode", "file", "directory", "symlink", "hardlink", "remove"]
+            )
+            if action in ("write", "mode") and path.is_file() and not path.is_symlink():
+                path.write_text(rng.choice("xyz")) if action == "write" else path.chmod(
+                    rng.choice([0o600, 0o755])
+                )
+                continue
+            shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
+            files = [
+                name for name, e in read_listing(context).items() if e.kind == "file" and name != "Dockerfile"
+            ]
+            if action == "directory":
+                path.mkdir()
+            elif action == "symlink":
+                path.symlink_to(rng.choice(["a", "..", "./b/", "nowhere"]))
+            elif action == "hardlink" and files:
+                path.hardlink_to(context / rng.choice(files))
+            elif action != "remove":
+                path.write_text(rng.choice(["", "x"]))
+        await node.sync(context)
+        assert node.seen[-1] == read_listing(context)
+
+
+async def test_a_settled_file_is_read_again_only_if_it_changed(
+    node: Node, context: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read: list[str] = []
+    monkeypatch.setattr(
+        context_sync, "hash_file", lambda path, status: read.append(path) or hash_file(path, status)
+    )
+    (file := context / "file").write_text("one")
+    monkeypatch.setattr(context_sync, "SETTLED_NS", 10**12)
+    await node.sync(context)
+    monkeypatch.setattr(context_sync, "SETTLED_NS", -(10**9))
+    await node.sync(context)
+    assert read.count(str(file)) == 2, (
+        "a file that has just changed may change again within the same timestamp"
+    )
+    await node.sync(context)
+    assert read.count(str(file)) == 2
+    before = file.stat()
+    while file.stat().st_ctime_ns == before.st_ctime_ns:
+        file.write_text("two")
+        os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
+    await node.sync(context)
+    assert node.seen[-1] == read_listing(context)
+
+
+async def test_a_file_that_changes_after_it_was_listed_is_known_by_what_arrived(
+    node: Node, context: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(context_sync, "hash_file", lambda path, status: "0" * 64)
+        await node.sync(context)
+    assert node.seen[-1] == read_listing(context)
+
+
+async def test_a_broken_transfer_keeps_the_files_that_arrived(node: Node, context: Path) -> None:
+    for number in range(10):
+        (context / f"file-{number}").write_bytes(os.urandom(300_000))
+    node.link.breaks_after = 2_400_000
+    with pytest.raises(Unavailable, match="interrupted"):
+        await node.sync(context)
+    node.link.breaks_after = None
+    assert await node.sync(context) < 1_300_000
+    assert node.seen == [read_listing(context)]
+
+
+async def test_builds_share_a_mirror_and_a_change_waits_for_them(node: Node, context: Path) -> None:
+    node.may_finish.clear()
+    before = read_listing(context)
+    async with asyncio.TaskGroup() as group:
+        for _ in range(2):
+            group.create_task(node.sync(context))
+            await node.started.get()
+        await node.mirrors.prune(float("inf"))
+        (context / "new").touch()
+        group.create_task(node.sync(context))
+        await asyncio.sleep(0.1)  # time in which it could do harm
+        node.may_finish.set()
+    assert node.seen == [before, before, read_listing(context)]
+    await node.mirrors.prune(float("inf"))
+    assert not list(node.mirrors.directory.iterdir())
+
+
+async def test_ignored_files_additional_contexts_and_a_dockerfile_elsewhere(
+    node: Node, context: Path, tmp_path: Path
+) -> None:
+    (context / ".dockerignore").write_text("*\n!kept")
+    (context / "kept").touch()
+    (more := tmp_path / "more").mkdir()
+    (more / "Other").write_text("FROM other\n")
+    await node.sync(context, dockerfile=str(more / "Other"), additional_contexts={"more": str(more)})
+    assert list(node.seen[-1]) == ["kept"]
+    assert node.request.dockerfile_inline == "FROM other\n"
+    assert read_listing(Path(node.request.additional_contexts["more"])) == read_listing(more)
+
+
+async def test_a_context_with_a_named_pipe_travels_as_an_archive(node: Node, context: Path) -> None:
+    os.mkfifo(context / "pipe")
+    await node.sync(context)
+    assert (node.request.mirror, list(node.seen[-1])) == ("", ["Dockerfile", "pipe"])
+
+
+@pytest.mark.parametrize(
+    "listing",
+    [
+        {"../out": ["file", 0o644, 0, "", ""]},
+        {"/out": ["file", 0o644, 0, "", ""]},
+        {"device": ["special", 0o644, 0, "", ""]},
+        {"file": ["file", "rw", 0, "", ""]},
+        {"link": ["symlink", 0o777, 0, "", ".."], "link/out": ["file", 0o644, 0, "", ""]},
+        {"link": ["hardlink", 0o644, 0, "", "../out"]},
+    ],
+)
+def test_a_listing_that_is_not_a_tree_of_files_is_refused(listing: dict[str, Any], tmp_path: Path) -> None:
+    messages = [json.dumps([part_of(path), {path: entry}]).encode() for path, entry in listing.items()]
+    with pytest.raises(Invalid, match="listing of the build context"):
+        MirrorUpdate(tmp_path, {}, [read_part(message)[1] for message in messages])
+
+
+@pytest.mark.parametrize(
+    ("source", "covered"),
+    [
+        ("src", {"src/a.py", "src/sub/b.py"}),
+        ("/src/./sub/", {"src/sub/b.py"}),
+        ("src/*.py", {"src/a.py"}),
+        ("s?c*/a.py", {"src/a.py", "src2/a.py"}),
+        ("missing", set()),
+        *((source, None) for source in (".", "link", "link/a.py", "l*", "[s]rc", "src/../top", "**/b.py")),
+    ],
+)
+def test_the_files_that_a_source_covers(source: str, covered: set[str] | None) -> None:
+    files = {"top", "src/a.py", "src/sub/b.py", "src2/a.py"}
+    listing = {
+        "link": Entry("symlink", 0o777, 0, link="src"),
+        **dict.fromkeys(("src", "src/sub", "src2"), Entry("directory", 0o755, 0)),
+        **dict.fromkeys(files, Entry("file", 0o644, 0, "1")),
+    }
+
+    def noticed(**change: Any) -> set[str]:
+        changed = {
+            path: sources_digest({**listing, path: listing[path]._replace(**change)}, "", [source])
+            for path in files
+        }
+        return {path for path in files if changed[path] != sources_digest(listing, "", [source])}
+
+    assert noticed(digest="2") == noticed(mode=0o755) == (files if covered is None else covered)
+    assert not noticed(mtime_ns=1)
+
+
+def _build(image: str, text: str, **more: Any) -> Build:
+    empty: dict[str, Any] = {
+        "args": {},
+        "labels": {},
+        "additional_contexts": {},
+        "secrets": {},
+        "context": "/",
+    }
+    return Build(service=image, image=image, dockerfile_inline=text, **{**empty, **more})
+
+
+def test_builds_wait_only_for_the_images_that_they_use() -> None:
+    builds = [
+        _build("base:latest", "FROM debian"),
+        _build("other:1", "FROM debian"),
+        _build("app:1", "ARG FROM\nFROM $FROM", args={"FROM": "base"}),
+        _build("tool:1", "FROM x", additional_contexts={"x": "docker-image://other:1"}),
+        _build("remote:1", "", context="https://example.invalid/a.git"),
+    ]
+    assert predecessors(builds) == [[], [], [0], [1], [0, 1, 2, 3]]
+
+
+async def test_independent_builds_run_at_once_and_a_failure_ends_them() -> None:
+    started, both = list[str](), asyncio.Barrier(2)
+
+    async def run(build: Build) -> None:
+        started.append(build.image)
+        await both.wait()
+        if build.image == "a":
+            raise Invalid("failed")
+        await asyncio.Event().wait()
+
+    with pytest.raises(Invalid, match="failed"):
+        await run_builds([_build("a", "FROM x"), _build("b", "FROM x"), _build("c", "FROM a")], run)
+    assert started == ["a", "b"]
