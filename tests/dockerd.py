@@ -21,9 +21,9 @@ PATIENCE = 120
 
 
 @contextlib.contextmanager
-def dockerd(directory: Path, inside: Sequence[str] = ()) -> Iterator[str]:
+def dockerd(directory: Path, inside: Sequence[str] = (), more: Sequence[str] = ()) -> Iterator[str]:
     """A dockerd that touches neither the machine's networks nor another dockerd; its address. It has no networks, but
-    for one that runs `inside` a network namespace, as `namespace` gives it."""
+    for one that runs `inside` a network namespace, as `namespace` gives it. `more` are further flags."""
     program = oracle("dockerd")
     directory.mkdir(parents=True)
     (directory / "config.json").write_text("{}")
@@ -39,7 +39,7 @@ def dockerd(directory: Path, inside: Sequence[str] = ()) -> Iterator[str]:
     path = f"{Path(program).parent}:{os.environ['PATH']}:/usr/sbin:/sbin"
     with (directory / "log").open("wb") as log:
         daemon = subprocess.Popen(
-            [*inside, program, "-H", address, *options],
+            [*inside, program, "-H", address, *options, *more],
             stdout=log,
             stderr=log,
             env={**os.environ, "PATH": path},
