@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry
@@ -16,9 +16,10 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, generate_latest
 from prometheus_client.registry import Collector
 
+from engine_api.certificate_metrics import certificate_families
 from engine_api.http.request import Backend, Call, Route
 from engine_api.structs import http_status
-from pyswarm.api import InfoResponse
+from pyswarm.api import Domain, InfoResponse
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
 from pyswarm.specs import STACK_LABEL
@@ -75,6 +76,7 @@ class Figures:
     secrets: int = 0
     configs: int = 0
     now: float = 0.0
+    domains: Sequence[Domain] = ()
 
 
 def families(figures: Figures) -> Iterator[Metric]:
@@ -83,6 +85,7 @@ def families(figures: Figures) -> Iterator[Metric]:
     yield from _services(figures)
     yield from _service_health(figures)
     yield from _volumes(figures)
+    yield from certificate_families(figures.domains)
     yield from _containers(figures)
     yield from _limits(figures)
     yield from _machines(figures)
@@ -362,6 +365,8 @@ async def metrics(call: Call) -> web.Response:
         secrets=len(await client.secrets()),
         configs=len(await client.configs()),
     )
+    if any(service.spec.domains for service in figures.services):
+        figures = replace(figures, domains=await client.domains())
     body = await asyncio.to_thread(exposition, figures)
     return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_PLAIN_0_0_4})
 

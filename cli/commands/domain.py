@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.app import connected, current_app, format_option, quiet_option, read_only
 from cli.lazy import LazyGroup
+from cli.output.domains import explain, settled
 from cli.output.table import Layout, formatted, row
-from cli.output.wrap import paragraph
 from cli.parsing.parameters import DURATION
 from pyswarm.clock import rfc3339
 from pyswarm.objects import Secret
 from pyswarm.status import domains as described
 
 if TYPE_CHECKING:
-    from pyswarm.api import Domain
     from pyswarm.client import Client
     from pyswarm.specs import AcmeSettings
 
@@ -29,9 +26,6 @@ LAYOUT = Layout(
     others=("Host", "Path", "Stack", "TLS", "Issuer", "ExpiresAt", "Error", "Requests", "Errors"),
     quiet="URL",
 )
-WAIT = 60.0
-"""Seconds for which a command waits for certificates and proxies. The cluster goes on afterwards."""
-_POLL = 0.2
 
 
 @click.group(cls=LazyGroup, entries={})
@@ -69,13 +63,7 @@ async def list_domains(client: Client, format: str, quiet: bool) -> None:
     click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
     if not format and not quiet:
         for each in filter(described.needs_attention, found):
-            _explain(each)
-
-
-def _explain(found: Domain) -> None:
-    warn(paragraph(f"{found.address}: {described.problem(found)}", rest="  "))
-    if remedy := described.remedy(found, current_app().now()):
-        warn(paragraph(remedy, "  > ", "    "))
+            explain(each)
 
 
 @domain.command()
@@ -101,40 +89,13 @@ async def renew(client: Client, host: str, detach: bool) -> None:
     await client.renew_certificate(host)
     if detach:
         return
-    found = (await _settled(client, lambda each: each.host == host and each.tls != "off", WAIT))[:1]
+    found = (await settled(client, lambda each: each.host == host and each.tls != "off"))[:1]
     for each in found:
         if each.attempt_failed or each.state == "pending":
-            _explain(each)
+            explain(each)
             click.get_current_context().exit(1)
         click.echo(
             f"{host} has a new certificate, which expires {described.expiry(each, current_app().now())}"
-        )
-
-
-async def _settled(client: Client, chosen: Callable[[Domain], bool], seconds: float) -> Sequence[Domain]:
-    """Return the chosen domains once none is pending, or after `seconds`."""
-    end = asyncio.get_running_loop().time() + seconds
-    while True:
-        found = list(filter(chosen, await client.domains()))
-        if all(each.state != "pending" for each in found) or asyncio.get_running_loop().time() >= end:
-            return found
-        await asyncio.sleep(_POLL)
-
-
-async def show_addresses(client: Client, services: Collection[str], *, wait: bool) -> None:
-    """Print the URLs of the services with these names, if `wait` once they answer. A problem is only a warning: the
-    services run, and the cluster keeps trying."""
-    found = await _settled(client, lambda each: each.service in services, WAIT if wait else 0.0)
-    for each in found:
-        if described.needs_attention(each) or (wait and each.state == "pending"):
-            _explain(each)
-    if any(each.tls == "cluster" for each in found):
-        warn(
-            "The cluster CA signs names that are not public. `pyswarm domain ca` prints its root certificate."
-        )
-    for each in found:
-        click.echo(
-            f"{each.service} {'is' if each.state in ('ready', 'warning') else 'will be'} at {each.url}"
         )
 
 

@@ -13,6 +13,7 @@ from cli.app import connected, warn
 from cli.commands.completion import complete
 from cli.commands.service import converge
 from cli.lazy import GoCommand
+from cli.output.domains import show_addresses
 from cli.parsing import values
 from cli.parsing.service_flags import apply, create_options, update_options
 from pyswarm.clock import RandomIds
@@ -51,6 +52,7 @@ async def create(client: Client, image: str, **options: Any) -> None:
     click.echo(made.id)
     _warn_unpinned(made, options)
     await converge(client, [made.id], options)
+    await show_addresses(client, [made.spec], wait=not options["detach"], write=warn)
 
 
 def _warn_unpinned(made: Service, options: Mapping[str, Any]) -> None:
@@ -94,6 +96,8 @@ async def update(client: Client, name: str, **options: Any) -> None:
     if options["image"] and not back:
         _warn_unpinned(changed, options)
     await converge(client, [changed.id], options, back)
+    if changed.spec.domains != found.spec.domains:
+        await show_addresses(client, [changed.spec], wait=not options["detach"], write=warn)
 
 
 async def _network_ids(client: Client, options: Mapping[str, Any]) -> dict[str, str]:

@@ -25,6 +25,7 @@ from cli.commands.service import converge, show_tasks
 from cli.compose.files import Sources, explained, rendered, show_warnings, warnings_of
 from cli.lazy import LazyGroup, option_set
 from cli.output import rows
+from cli.output.domains import show_addresses
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
@@ -216,6 +217,7 @@ def deploy(
             return
         await build_all(client, specs.builds)
         await _deploy(client, request, options)
+        await show_addresses(client, specs.services, wait=not options["detach"])
 
     current_app().run(work)
 

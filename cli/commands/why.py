@@ -26,10 +26,13 @@ if TYPE_CHECKING:
 
 @click.command(cls=GoCommand)
 @click.argument(
-    "names", nargs=-1, metavar="[SERVICE|TASK|NODE|VOLUME|STACK]...", shell_complete=complete("service")
+    "names",
+    nargs=-1,
+    metavar="[SERVICE|TASK|NODE|VOLUME|STACK|DOMAIN]...",
+    shell_complete=complete("service"),
 )
 def why(names: tuple[str, ...]) -> int:
-    """Explain what is wrong with a service, task, node, volume or stack, for how long, and what to do.
+    """Explain what is wrong with a service, task, node, volume, stack or domain, for how long, and what to do.
 
     Without a name, check the whole cluster. The exit code is 1 if anything is unhealthy."""
     app = current_app()
@@ -50,23 +53,31 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         nodes={each.id: each for each in await client.nodes()},
         services={each.id: each for each in await client.services()},
     )
-    return Cluster(known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes())
+    domains = await client.domains() if any(each.spec.domains for each in known.services.values()) else ()
+    return Cluster(
+        known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes(), domains=domains
+    )
 
 
 async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
-    """Diagnose the stack, service, node, task or volume with this name, looking in that order."""
+    """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order."""
     if any(each.spec.labels.get(STACK_LABEL) == name for each in cluster.known.services.values()):
         return diagnosis.stack(name, cluster)
     with suppress(NotFound):
-        return [diagnosis.service(await client.get(Service, name), cluster)]
+        service = await client.get(Service, name)
+        own = (diagnosis.domain(each, cluster) for each in cluster.domains if each.service_id == service.id)
+        return [diagnosis.service(service, cluster), *(each for each in own if not each.well)]
     with suppress(NotFound):
         return [diagnosis.node(await client.get(Node, name), cluster)]
     with suppress(NotFound):
         return [diagnosis.task(await client.get(Task, name), cluster)]
     with suppress(NotFound):
         return [diagnosis.volume(await client.get(Volume, name), cluster)]
+    if found := [each for each in cluster.domains if name.rstrip("/") in (each.host, each.address, each.url)]:
+        return [diagnosis.domain(each, cluster) for each in found]
     names = [each.spec.name for each in (*cluster.known.services.values(), *cluster.volumes)]
     names += map(cluster.host, cluster.known.nodes)
+    names += (each.host for each in cluster.domains)
     raise NotFound(f"no such service, task, node, volume or stack: {name}{did_you_mean(name, names)}")
 
 

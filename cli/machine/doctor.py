@@ -18,6 +18,7 @@ from pyswarm.api.node_commands import Examine, Way
 from pyswarm.errors import NotFound, PyswarmError
 from pyswarm.objects import Finding, Node, NodeState
 from pyswarm.remote.node_client import ask
+from pyswarm.status import domains
 
 if TYPE_CHECKING:
     from pyswarm.client import Client
@@ -29,7 +30,7 @@ Report = Mapping[str, Sequence[Finding]]
 @click.command(cls=GoCommand)
 @click.argument("names", nargs=-1, metavar="[NODE]...", shell_complete=complete("node"))
 @click.option(
-    "-a", "--all", "everywhere", is_flag=True, help="Check all nodes, and the network between them."
+    "-a", "--all", "everywhere", is_flag=True, help="Check all nodes, the network between them, and domains."
 )
 @click.option("--fix", is_flag=True, help="First fix what can be fixed safely.")
 def doctor(names: tuple[str, ...], everywhere: bool, fix: bool) -> int:
@@ -103,7 +104,24 @@ async def _check_nodes(app: App, client: Client, names: Sequence[str], fix: bool
     cluster = (await client.info()).cluster
     port = cluster.spec.data_path_port if cluster is not None else 4789
     paths = tunnels.path_findings(await tunnels.probe_paths(client, nodes), port)
-    return {**found, "between the nodes": (*of_cluster(nodes), *paths)}
+    return {**found, "between the nodes": (*of_cluster(nodes), *paths), **await _check_domains(app, client)}
+
+
+async def _check_domains(app: App, client: Client) -> Report:
+    """Return the problems of certificates and proxies; no heading at all in a cluster without domains."""
+    if not any(service.spec.domains for service in await client.services()):
+        return {}
+    return {
+        "domains": [
+            Finding(
+                check=each.address,
+                text=domains.problem(each),
+                remedy=domains.remedy(each, app.now()),
+                severe=each.state == "failed",
+            )
+            for each in filter(domains.needs_attention, await client.domains())
+        ]
+    }
 
 
 async def _check_node(app: App, client: Client, node: Node, nodes: Sequence[Node]) -> Sequence[Finding]:

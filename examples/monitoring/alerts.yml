@@ -51,3 +51,17 @@ groups:
         annotations:
           summary: "the last {{ $labels.kind }} of {{ $labels.volume }} came to nothing"
           what_to_do: "pyswarm why {{ $labels.volume }}"
+      - alert: CertificateExpiring
+        expr: pyswarm_certificate_expiring > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "the certificate of {{ $labels.host }} expires soon, and has not been replaced"
+          what_to_do: "pyswarm why {{ $labels.host }}"
+      - alert: DomainUnhealthy
+        expr: max by (host) (pyswarm_domain_unhealthy) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.host }} has a problem with its certificate or a node's proxy"
+          what_to_do: "pyswarm why {{ $labels.host }}"

@@ -18,9 +18,9 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from manager.certificates.schedule import DAY, HOUR, Issued
 from manager.planner import Transaction
-from pyswarm.clock import rfc3339
 from pyswarm.errors import Invalid
 from pyswarm.objects import Issuer
+from pyswarm.status.domains import utc
 from pyswarm.transport import pki
 
 CLUSTER_CA = "cluster"
@@ -87,7 +87,7 @@ def checked(text: bytes, host: str, now: float) -> Issued:
     if host not in names and f"*.{host.partition('.')[2]}" not in names:
         raise Invalid(f"the certificate is for {', '.join(names) or 'no DNS name'}, not for {host}")
     if leaf.not_valid_after_utc.timestamp() <= now:
-        raise Invalid(f"the certificate expired at {rfc3339(leaf.not_valid_after_utc.timestamp())}")
+        raise Invalid(f"the certificate expired at {utc(leaf.not_valid_after_utc.timestamp())}")
     return _issued([leaf, *(each for each in chain if each != leaf)], key)
 
 

@@ -10,10 +10,10 @@ from manager.certificates import schedule, sources
 from manager.dispatcher.members import serves_ingress
 from manager.state import View
 from pyswarm.api import Domain, DomainState
-from pyswarm.clock import rfc3339
 from pyswarm.objects import Certificate, ProxyReport, Reason, RouteTraffic, Service, Task, TaskState
 from pyswarm.specs import STACK_LABEL, Route
 from pyswarm.status.codes import Code
+from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import running
 
@@ -120,9 +120,9 @@ def _of_certificate(record: Certificate, now: float) -> Iterator[_Finding]:
     if not record.chain:
         yield ("failed", cause) if cause else ("pending", reason(Code.CERTIFICATE_PENDING))
     elif left <= 0:
-        yield "failed", reason(Code.CERTIFICATE_EXPIRED, cause, time=rfc3339(int(record.not_after)))
+        yield "failed", reason(Code.CERTIFICATE_EXPIRED, cause, time=utc(record.not_after))
     elif left < min(EXPIRY_WARNING, (record.not_after - record.not_before) / 7):
-        yield "warning", reason(Code.CERTIFICATE_EXPIRING, cause, time=rfc3339(int(record.not_after)))
+        yield "warning", reason(Code.CERTIFICATE_EXPIRING, cause, time=utc(record.not_after))
     elif cause:
         yield "warning", reason(Code.RENEWAL_FAILED, cause)
     if record.chain and not cause and (record.issued_by != record.source or not record.renew_at):

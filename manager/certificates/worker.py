@@ -17,12 +17,13 @@ from manager.certificates.sources import LETS_ENCRYPT
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.state import Changed, View
-from pyswarm.clock import Clock, rfc3339
+from pyswarm.clock import Clock
 from pyswarm.concurrency import within
 from pyswarm.errors import Conflict, Invalid, Unavailable
 from pyswarm.objects import Certificate, CertificateOrder, Issuer, ProxyReport, Reason, Secret
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
+from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 
@@ -108,7 +109,7 @@ class CertificateWorker:
             log.exception("ordering a certificate for %s failed unexpectedly", record.id)
             failure = AttemptFailed(reason(Code.ERROR, detail=challenges.one_line(repr(error))))
         else:
-            log.info("%s has a certificate from %s until %s", record.id, new.issuer, rfc3339(new.not_after))
+            log.info("%s has a certificate from %s until %s", record.id, new.issuer, utc(new.not_after))
             await self.update(
                 record, lambda stored, now: schedule.issued(stored, new, self.seal(new.key), now)
             )

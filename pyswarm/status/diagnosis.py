@@ -10,10 +10,11 @@ import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.objects import Node, NodeState, Service, Task, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
-from pyswarm.status import health
+from pyswarm.status import domains, health
 from pyswarm.status.codes import Code
 from pyswarm.status.convergence.progress import Progress
 from pyswarm.status.data_loss import removal_warnings
@@ -69,6 +70,7 @@ class Cluster:
     tasks: Sequence[Task]
     now: float
     volumes: Collection[Volume] = ()
+    domains: Sequence[Domain] = ()
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -273,6 +275,7 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
     services = [each for each in cluster.known.services.values() if each.spec.labels.get(STACK_LABEL) == name]
     answers = [service(each, cluster) for each in services]
     answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
+    answers += [domain(each, cluster) for each in cluster.domains if each.stack == name]
     answers.sort(key=lambda answer: (_waits_for_others(answer), answer.about))
     return _noteworthy(answers, Answer(about=name, well=True, said=("All services are healthy.",)))
 
@@ -286,6 +289,7 @@ def everything(cluster: Cluster) -> list[Answer]:
     answers = [node(each, cluster) for each in cluster.known.nodes.values()]
     answers += [service(each, cluster) for each in cluster.known.services.values()]
     answers += [volume(each, cluster) for each in cluster.volumes]
+    answers += [domain(each, cluster) for each in cluster.domains]
     return _noteworthy(
         answers, Answer(about="cluster", well=True, said=("All nodes and services are healthy.",))
     )
@@ -295,6 +299,21 @@ def _noteworthy(answers: Sequence[Answer], all_healthy: Answer) -> list[Answer]:
     """Return the unhealthy answers, or else `all_healthy`, followed by the healthy ones that have a notice."""
     notices = [each for each in answers if each.well and each.health.notice is not None]
     return [*([each for each in answers if not each.well] or [all_healthy]), *notices]
+
+
+# ---------------------------------------------------------------------------------------------- domains
+
+
+def domain(found: Domain, cluster: Cluster) -> Answer:
+    """A domain whose service has no task is well: the service's own answer says whether that is a problem."""
+    said = [f"{found.state.capitalize()}: {domains.problem(found)}."] if found.reasons else []
+    said = said or [f"Healthy: {found.url} goes to {_count(found.tasks, 'task')} of {found.service}."]
+    if found.not_after > cluster.now:
+        said.append(
+            f"Its certificate ({domains.certificate(found)}) expires {domains.expiry(found, cluster.now)}."
+        )
+    todo = tuple(filter(None, (domains.remedy(found, cluster.now),)))
+    return Answer(about=found.address, well=not domains.needs_attention(found), said=tuple(said), todo=todo)
 
 
 # ---------------------------------------------------------------------------------------------- volumes

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 from pyswarm.api import Domain
 from pyswarm.docker import human
 from pyswarm.status.wording import advice
@@ -35,6 +37,11 @@ def remedy(domain: Domain, now: float) -> str:
         when = _relative(domain.renew_at, now)
         said.append(f"The next attempt is {when}; `pyswarm domain renew {domain.host}` starts it now.")
     return " ".join(filter(None, said))
+
+
+def utc(moment: float) -> str:
+    """Return a time for a stored message, in which a relative one would go stale."""
+    return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(moment))
 
 
 def _relative(moment: float, now: float) -> str:

@@ -42,7 +42,7 @@ from pyswarm.api import (
 )
 from pyswarm.clock import RandomIds, SystemClock
 from pyswarm.errors import Invalid, NotFound, PyswarmError
-from pyswarm.objects import Node, Object, Task, TaskStatus
+from pyswarm.objects import Node, Object, ProxyReport, Task, TaskStatus
 from pyswarm.transport.rpc import SERVER_OPTIONS, Peer, add_service, identify_local
 from tests.memory_store import MemoryServer, MemoryStore
 
@@ -203,6 +203,10 @@ class CliManager:
     def report_usage(self, node: Node, stats: MachineStats) -> None:
         """Act as the node's agent reporting its machine's usage."""
         self.objects(lambda view: self._dispatcher.figures.take_machine(node, stats))
+
+    def report_proxy(self, node: Node, report: ProxyReport) -> None:
+        """Act as the node's agent reporting the state of its proxy."""
+        self.objects(lambda view: self._dispatcher.proxies.update({node.id: report}))
 
     def note(self, obj: Object, **fields: Any) -> None:
         """Change an object as the managers would, if it still exists."""

@@ -2,6 +2,7 @@
 
 import { cluster, nameOf } from "./cluster.js";
 import { cached, h } from "./dom.js";
+import { domains, followDomains } from "./domain-status.js";
 import { follow, useOfNode } from "./usage.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfNode, linkTo, nodeMeters, plural, sentence, stackOf, stacks, stateOf, stateOfNode, updateOf, wanted, withRemedies } from "./parts.js";
@@ -25,12 +26,13 @@ function inSight(width, tiles) {
 customElements.define(
   "view-now",
   class extends View {
-    watches = ["node", "service", "task", "said", "connection", "usage"];
+    watches = ["node", "service", "task", "said", "connection", "usage", "domain"];
     #marked = "";
     #drawn = 0; // the number of nodes whose tasks are drawn: visible ones first, the others later
 
     opened() {
-      this.closed = follow();
+      const stops = [follow(), followDomains()];
+      this.closed = () => stops.forEach((stop) => stop());
       this.addEventListener("pointerover", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
       this.addEventListener("focusin", (event) => this.#mark(event.target.closest?.("[data-service]")?.dataset.service ?? ""));
       this.addEventListener("pointerleave", () => this.#mark(""));
@@ -100,7 +102,7 @@ customElements.define(
 
     #troubles() {
       const found = cluster.troubles();
-      const wrong = found.filter((each) => !each.going);
+      const wrong = [...found.filter((each) => !each.going), ...domains().filter((each) => each.needs_attention)];
       const going = found.filter((each) => each.going);
       return [
         wrong.length === 0 && h("p", { class: "well", key: "well" }, icon("good"), cluster.all("service").length ? "Everything is healthy." : "The cluster is healthy. Nothing is deployed yet."),
@@ -114,9 +116,14 @@ customElements.define(
       return h(
         "section",
         { class: `troubles ${tone}`, key: tone, "aria-label": label },
-        h("ul", {}, found.slice(0, 12).map((each) => this.#trouble(each))),
+        h("ul", {}, found.slice(0, 12).map((each) => (each.url ? this.#domainProblem(each) : this.#trouble(each)))),
         found.length > 12 && h("p", { class: "muted" }, `and ${found.length - 12} more`),
       );
+    }
+
+    #domainProblem({ address, problem, remedy }) {
+      const what = withRemedies(h("p", { class: "break" }, problem), { todo: remedy ? [remedy] : [] });
+      return h("li", { key: `domain/${address}` }, icon("warn"), h("a", { class: "name", href: "/domains" }, address), h("div", { class: "what" }, what));
     }
 
     #trouble(trouble) {

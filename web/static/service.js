@@ -4,6 +4,7 @@ import { remove, restart, rollBack, scale, start, stop, updateImage } from "./ac
 import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
+import { domainLink } from "./domain-status.js";
 import { follow, use } from "./usage.js";
 import { icon } from "./icons.js";
 import { alive, badge, conditionOf, conditionOfService, cores, elapsed, empty, facts, imageOf, linkTo, nodeLink, plural, shortName, since, size, span, stackOf, stateOf, troubleOf, updateOf, wanted } from "./parts.js";
@@ -167,6 +168,7 @@ customElements.define(
         h("h2", {}, "Details"),
         facts([
           ["Image", [h("span", {}, written), digest && h("p", { class: "small muted mono break" }, digest)]],
+          ["Domains", (service.spec.domains ?? []).map((each) => h("p", { class: "break" }, domainLink(`${each.tls === "off" ? "http" : "https"}://${each.host}${each.path ?? ""}`)))],
           ["Ports", portLinks(service)],
           ["Mode", { replicated: "", global: "Global: one task on every eligible node", "replicated-job": `Job with ${plural(mode.total_completions ?? 1, "completion")}`, "global-job": "Global job: once on every eligible node" }[mode.kind ?? "replicated"]],
           ["Schedule", cron && `${cron.schedule}${cron.time_zone ? ` (${cron.time_zone})` : ""}`],

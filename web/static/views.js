@@ -11,6 +11,7 @@ export const views = [
   { path: "/events", title: "Events", icon: "events", tag: "view-events", module: "./events.js", menu: true, css: true, key: "e" },
   { path: "/shell", title: "Shell", icon: "shell", tag: "view-shell", module: "./shell.js", menu: true, css: true, needs: "operator", key: "t" },
   { path: "/nodes", title: "Nodes", icon: "nodes", tag: "view-nodes", module: "./nodes.js", menu: true, key: "o" },
+  { path: "/domains", title: "Domains", icon: "domains", tag: "view-domains", module: "./domains.js", menu: true, key: "m" },
   { path: "/networks", title: "Networks", icon: "networks", tag: "view-networks", module: "./networks.js", menu: true, key: "w" },
   { path: "/volumes", title: "Volumes", icon: "volumes", tag: "view-volumes", module: "./volumes.js", menu: true, key: "v" },
   { path: "/images", title: "Images", icon: "image", tag: "view-images", module: "./images.js", menu: true, key: "i" },

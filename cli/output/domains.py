@@ -1,0 +1,62 @@
+"""Waits for domains to answer, and prints their addresses and problems."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import current_app, warn
+from cli.output.wrap import paragraph
+from pyswarm.status import domains as described
+
+if TYPE_CHECKING:
+    from pyswarm.api import Domain
+    from pyswarm.client import Client
+    from pyswarm.specs import ServiceSpec
+
+WAIT = 60.0
+"""Seconds for which a command waits for certificates and proxies. The cluster goes on afterwards."""
+_POLL = 0.1
+
+
+def explain(domain: Domain) -> None:
+    """Print why a domain is not ready, and what to do."""
+    warn(paragraph(f"{domain.address}: {described.problem(domain)}", rest="  "))
+    if remedy := described.remedy(domain, current_app().now()):
+        warn(paragraph(remedy, "  > ", "    "))
+
+
+async def settled(
+    client: Client, chosen: Callable[[Domain], bool], seconds: float = WAIT
+) -> Sequence[Domain]:
+    """Return the chosen domains once none is pending, or after `seconds`."""
+    now = asyncio.get_running_loop().time
+    end = now() + seconds
+    while True:
+        found = list(filter(chosen, await client.domains()))
+        if all(each.state != "pending" for each in found) or now() >= end:
+            return found
+        await asyncio.sleep(_POLL)
+
+
+async def show_addresses(
+    client: Client, specs: Iterable[ServiceSpec], *, wait: bool, write: Callable[[str], None] = click.echo
+) -> None:
+    """Print the services' URLs; with `wait`, once they answer. A problem is only a warning, because the services run
+    and the cluster keeps trying."""
+    names = {spec.name for spec in specs if spec.domains}
+    if not names:
+        return
+    found = await settled(client, lambda each: each.service in names, WAIT if wait else 0.0)
+    for each in found:
+        if described.needs_attention(each) or (wait and each.state == "pending"):
+            explain(each)
+    if any(each.tls == "cluster" for each in found):
+        warn(
+            "The cluster CA signs names that are not public: `pyswarm domain ca` prints its root certificate."
+        )
+    for each in found:
+        write(f"{each.service} {'is' if each.state in ('ready', 'warning') else 'will be'} at {each.url}")

@@ -1,0 +1,45 @@
+"""Prometheus metrics for the state of domains and their certificates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from pyswarm.api import Domain
+from pyswarm.status.codes import Code
+from pyswarm.status.domains import needs_attention
+
+
+def certificate_families(domains: Sequence[Domain]) -> Iterator[Metric]:
+    unhealthy = GaugeMetricFamily(
+        "pyswarm_domain_unhealthy",
+        "Whether the domain needs attention; the reason label has the reason code",
+        labels=("host", "path", "reason"),
+    )
+    for each in domains:
+        wrong = needs_attention(each)
+        unhealthy.add_metric((each.host, each.path, each.reasons[0].code if wrong else ""), wrong)
+    labels = ("host", "source")
+    expiry = GaugeMetricFamily(
+        "pyswarm_certificate_expiry_time_seconds",
+        "When the host's certificate expires, in Unix time",
+        labels=labels,
+    )
+    expiring = GaugeMetricFamily(
+        "pyswarm_certificate_expiring",
+        "Whether the host's certificate expires soon, or has expired",
+        labels=labels,
+    )
+    failing = GaugeMetricFamily(
+        "pyswarm_certificate_failing",
+        "Whether the last attempt to get the host's certificate failed",
+        labels=labels,
+    )
+    for each in {each.host: each for each in domains if each.tls != "off"}.values():
+        values, codes = (each.host, each.tls), {reason.code for reason in each.reasons}
+        if each.not_after:
+            expiry.add_metric(values, each.not_after)
+        expiring.add_metric(values, bool(codes & {Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED}))
+        failing.add_metric(values, each.attempt_failed)
+    yield from (unhealthy, expiry, expiring, failing)

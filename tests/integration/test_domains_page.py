@@ -1,0 +1,33 @@
+"""The web UI's view of domains in a browser. `SCREENSHOT=FILE` saves a picture of it."""
+
+from __future__ import annotations
+
+import os
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import expect
+
+from tests.e2e.browser import looking
+from tests.unit.certifying import NODE
+from tests.unit.cli_manager import CliManager
+from tests.unit.sample_domains import OBJECTS, REPORT
+
+
+def test_domains_show_their_certificates_traffic_and_problems(tmp_path_factory) -> None:
+    with CliManager(tmp_path_factory.mktemp("manager"), objects=OBJECTS) as manager:
+        manager.report_proxy(NODE, REPORT)
+        with looking({"PYSWARM_RUN_DIR": str(manager.run_dir)}, tmp_path_factory.mktemp("browser")) as page:
+            problems = page.get_by_role("region", name="Problems")
+            expect(problems).to_contain_text("<b>timeout</b>")
+            problems.get_by_role("link", name="blog.example.com").click()
+            shop = page.get_by_role("row").filter(has_text="https://shop.example.com")
+            for text in ("Ready", "Test CA", "in 80 days", "1,200 requests", "3 server errors, 12 ms"):
+                expect(shop).to_contain_text(text)
+            if picture := os.environ.get("SCREENSHOT"):
+                page.screenshot(path=picture)
+            assert not Axe().run(page).response["violations"]
+            shop.get_by_role("button", name="Renew certificate").click()
+            page.get_by_role("dialog").get_by_role("button", name="Renew").click()
+            expect(shop).to_contain_text("waiting for its certificate")
+            page.set_viewport_size({"width": 360, "height": 740})
+            assert page.locator("html").evaluate("html => html.scrollWidth") <= 360

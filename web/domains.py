@@ -1,0 +1,36 @@
+"""List domains with their certificates and traffic, and renew a certificate."""
+
+from __future__ import annotations
+
+from aiohttp import web
+
+from pyswarm.api import Domain
+from pyswarm.status import domains as described
+from web.request import Call, Route, answer
+
+
+async def domains(call: Call) -> web.StreamResponse:
+    now = call.clock.now()
+    return answer([_domain(each, now) for each in await call.client.domains()])
+
+
+def _domain(domain: Domain, now: float) -> dict[str, object]:
+    same = ("host", "address", "url", "service", "state", "tls", "tasks", "requests", "errors", "latency")
+    return {name: getattr(domain, name) for name in same} | {
+        "certificate": described.certificate(domain),
+        "expires": described.expiry(domain, now),
+        "needs_attention": described.needs_attention(domain),
+        "problem": described.problem(domain),
+        "remedy": described.remedy(domain, now),
+    }
+
+
+async def renew(call: Call) -> web.StreamResponse:
+    await call.client.renew_certificate(call.part("host"))
+    return answer({})
+
+
+ROUTES = (
+    Route("GET", "/api/domains", domains),
+    Route("POST", "/api/domains/{host}/renew", renew, needs="operator"),
+)

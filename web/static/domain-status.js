@@ -1,0 +1,38 @@
+// The status of the domains. It is polled only while a view shows it and a service has a domain.
+
+import { ask } from "./api.js";
+import { cluster } from "./cluster.js";
+import { h } from "./dom.js";
+
+const EVERY = 3000; // milliseconds
+
+let known = [];
+
+export const hasDomains = () => cluster.all("service").some((service) => service.spec.domains?.length);
+
+/** Returns the domains as web/domains.py describes them. */
+export const domains = () => (hasDomains() ? known : []);
+
+/** Keeps `domains()` current, and announces it as the kind "domain". Returns a function that stops it. */
+export function followDomains() {
+  let asked = 0;
+  const poll = async () => {
+    if (!hasDomains() || Date.now() - asked < EVERY / 2) return;
+    asked = Date.now();
+    known = await ask("GET", "/api/domains").catch(() => known); // the page reports a lost connection by itself
+    cluster.changed("domain");
+  };
+  const timer = setInterval(poll, EVERY);
+  const changed = (event) => event.detail.kinds.has("service") && poll();
+  cluster.addEventListener("change", changed);
+  poll();
+  return () => {
+    clearInterval(timer);
+    cluster.removeEventListener("change", changed);
+  };
+}
+
+/** Returns a link to a URL of a domain. A wildcard has no page of its own. */
+export function domainLink(url) {
+  return url.includes("*") ? h("span", {}, url) : h("a", { href: url, target: "_blank", rel: "noreferrer" }, url);
+}

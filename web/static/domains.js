@@ -1,0 +1,70 @@
+// The Domains view: each route with its certificate, its traffic and its problems.
+
+import { act } from "./api.js";
+import { cluster } from "./cluster.js";
+import { h } from "./dom.js";
+import { domainLink, domains, followDomains, hasDomains } from "./domain-status.js";
+import { icon } from "./icons.js";
+import { confirm } from "./notices.js";
+import { badge, empty, plural, sentence } from "./parts.js";
+import { may } from "./session.js";
+import { View } from "./view.js";
+
+const STATES = {
+  ready: { tone: "good", word: "Ready" },
+  pending: { tone: "busy", word: "Pending" },
+  idle: { tone: "", word: "Idle" },
+  warning: { tone: "busy", word: "Warning" },
+  failed: { tone: "bad", word: "Failed" },
+};
+const COLUMNS = ["Domain", "State", "Service", "Certificate", "Traffic"];
+
+customElements.define(
+  "view-domains",
+  class extends View {
+    watches = ["service", "domain", "connection"];
+
+    opened() {
+      this.closed = followDomains();
+    }
+
+    render() {
+      const found = domains();
+      return [
+        h("div", { class: "row title" }, h("h1", {}, "Domains")),
+        cluster.synced && !hasDomains() && empty("No service has a domain yet.", h("p", { class: "muted" }, sentence("Add `x-pyswarm: {domains: [shop.example.com]}` to a service to serve it over HTTPS from every node."))),
+        h("div", { class: "stack" }, found.filter((each) => each.needs_attention).map(problem), found.length > 0 && list(found)),
+      ];
+    }
+  },
+);
+
+function problem(domain) {
+  const text = [h("p", { class: "break" }, h("strong", {}, domain.address), `: ${domain.problem}`), domain.remedy && h("p", { class: "todo" }, sentence(domain.remedy))];
+  return h("div", { class: "trouble", key: domain.address }, icon("warn"), h("div", { class: "grow" }, text));
+}
+
+function list(found) {
+  const head = h("tr", {}, COLUMNS.map((each) => h("th", { scope: "col" }, each)), h("th", {}, h("span", { class: "visually-hidden" }, "Actions")));
+  return h("section", { class: "card", key: "list", "aria-label": "Domains" }, h("table", { class: "list folds" }, h("thead", {}, head), h("tbody", {}, found.map(row))));
+}
+
+function row(domain) {
+  const note = (text) => text && h("p", { class: "small muted" }, text);
+  const renewable = may("operator") && ["acme", "cluster"].includes(domain.tls);
+  return h(
+    "tr",
+    { key: domain.address },
+    h("td", { class: "break" }, domainLink(domain.url)),
+    h("td", { "data-label": "State" }, h("div", {}, badge(STATES[domain.state] ?? STATES.pending), !domain.needs_attention && note(domain.problem))),
+    h("td", { "data-label": "Service", class: "break" }, h("div", {}, h("a", { href: `/services/${encodeURIComponent(domain.service)}` }, domain.service), note(plural(domain.tasks, "healthy task")))),
+    h("td", { "data-label": "Certificate" }, h("div", {}, domain.certificate, note(domain.expires && `Expiry ${domain.expires}`))),
+    h("td", { "data-label": "Traffic" }, h("div", {}, plural(domain.requests, "request"), note(domain.requests > 0 && `${plural(domain.errors, "server error")}, ${Math.round(domain.latency * 1000)} ms on average`))),
+    h("td", { class: "end" }, renewable && h("button", { class: "round", title: "Renew certificate", "aria-label": `Renew certificate: ${domain.address}`, onclick: () => renew(domain) }, icon("restart"))),
+  );
+}
+
+async function renew({ host }) {
+  const text = "Certificates renew themselves, and a CA limits how often it signs one name. Use this after you have fixed the cause of a failure.";
+  if (await confirm(`Get a new certificate for ${host}?`, { text, yes: "Renew" })) await act("POST", `/api/domains/${encodeURIComponent(host)}/renew`, undefined, `Renewing the certificate of ${host}.`);
+}
