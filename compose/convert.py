@@ -82,6 +82,11 @@ def convert_stack(project: Project, stack: str, *, one_machine: bool = False) ->
     return _Converter(project, stack, one_machine).convert()
 
 
+def scoped_name(project: str, stack: str, key: str, name: str) -> str:
+    """Return a resource's full name: the name set in the file, else its key prefixed with the stack's name."""
+    return name if name and name != f"{project}_{key}" else f"{stack}_{key}"
+
+
 class _Converter:
     def __init__(self, project: Project, stack: str, one_machine: bool) -> None:
         self._project = project
@@ -134,8 +139,7 @@ class _Converter:
     # ------------------------------------------------------------------------------------ names
 
     def _scoped(self, key: str, name: str) -> str:
-        """Return a resource's full name: the name set in the file, else its key prefixed with the stack's name."""
-        return name if name and name != f"{self._project.name}_{key}" else f"{self._stack}_{key}"
+        return scoped_name(self._project.name, self._stack, key, name)
 
     def _at(self, service: str, *steps: str | int) -> tuple[str, Position]:
         return self._project.place("services", service, *steps)
@@ -219,6 +223,7 @@ class _Converter:
             volumes_move_after=extra.volumes_move_after,
             rebalance=extra.rebalance,
             domains=tuple(convert_domains.route(each, service, self._secret_name) for each in extra.domains),
+            pre_deploy=tuple(extra.pre_deploy or ()),
         )
         update, rollback = (not (c and c.order) for c in (deploy.update_config, deploy.rollback_config))
         return overlapping_updates(spec, update=update, rollback=rollback)

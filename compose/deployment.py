@@ -9,7 +9,7 @@ from typing import Protocol
 from compose.convert import StackSpecs, convert_stack
 from compose.plan import StackPlan, StackState, Versions, plan_stack, versions_in, with_retries
 from compose.project import Project
-from pyswarm.api import DeployRequest, DeployResponse
+from pyswarm.api import KEPT_SECRET, DeployRequest, DeployResponse
 from pyswarm.errors import Invalid, PyswarmError
 from pyswarm.images.references import tagged
 from pyswarm.objects import Config, Network, Secret, Service, Volume
@@ -62,11 +62,22 @@ async def check(managers: Managers, request: DeployRequest, volumes: Sequence[st
         if name not in there
     ]
     try:
-        await managers.deploy(replace(request, dry_run=True, resolve_image="never", built_images=()))
+        answer = await managers.deploy(replace(request, dry_run=True, resolve_image="never", built_images=()))
     except Invalid as error:
         raise Invalid("\n".join((str(error), *problems))) from None
+    if not answer.keeps_revisions and _needs_revisions(request):
+        problems.append(
+            "--atomic, pre_deploy and the placeholders of exported secrets need pyswarm 0.3.0 on the managers: "
+            "run `pyswarm upgrade` first"
+        )
     if problems:
         raise Invalid(f"stack {request.stack}: " + "\n".join(problems))
+
+
+def _needs_revisions(request: DeployRequest) -> bool:
+    """Return whether a manager that keeps no revisions would silently do something else than the request asks."""
+    kept = any(each.data.startswith(KEPT_SECRET) for each in request.secrets)
+    return kept or request.release.atomic or any(each.pre_deploy for each in request.services)
 
 
 @dataclass(frozen=True, slots=True)

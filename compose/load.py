@@ -573,6 +573,7 @@ class _Loader:
             environment=self._environment,
             warnings=tuple(self._report.warnings),
             files=tuple(self._read),
+            given_files=self._files,
             variables=tuple(self._variables.values()),
             contents={
                 (kind, key): self._content(node)

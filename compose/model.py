@@ -450,6 +450,8 @@ class Pyswarm(Part, extensions=False):
     """An update fails if it makes no progress for this long; `0s` disables the limit. Default: `10m`."""
     restart_max_delay = SPAN
     """The longest delay between restarts in a crash loop. Default: `5m`."""
+    pre_deploy = maybe(COMMAND)
+    """A command that `stack deploy` runs once with the new image, before it changes any service."""
 
 
 class VolumeBackup(Part, extensions=False):

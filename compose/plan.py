@@ -14,6 +14,7 @@ from compose.convert import StackSpecs
 from pyswarm.api import DeployRequest, DeployResponse
 from pyswarm.errors import Invalid
 from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -267,6 +268,7 @@ def _removals(
             for object_ in sorted(_objects(current, kind), key=lambda item: item.spec.name)
             if object_.spec.labels.get(STACK_LABEL) == desired.stack
             and (kind, _base_name(object_)) not in changes
+            and ONE_OFF_LABEL not in object_.spec.labels
         ]
         found.append(tuple(wave))
     return found

@@ -48,6 +48,8 @@ class Project:
     warnings: tuple[Problem, ...] = ()
     files: tuple[str, ...] = ()
     """Every Compose file that was read, including included and extended ones."""
+    given_files: tuple[str, ...] = ()
+    """The files that were named or found, in order; `-` is standard input."""
     variables: tuple[Variable, ...] = ()
     contents: Mapping[tuple[str, str], Content] = field(default_factory=dict[tuple[str, str], Content])
     """Maps ("secret" or "config", key) to the data."""

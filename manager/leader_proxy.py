@@ -44,7 +44,7 @@ LEADER_GONE = (
 FORWARD_TIMEOUT = 300.0
 FOR_CALLER = frozenset({"CA", "Raft"})
 """Services for nodes whose calls are forwarded anyway, together with the caller's identity."""
-READS = frozenset({"Info", "List", "Get", "Stats", "Users", "GetRootCA"})
+READS = frozenset({"Info", "List", "Get", "Revisions", "GetRevision", "Stats", "Users", "GetRootCA"})
 """Read-only methods, which are retried on the next leader if the current one is lost."""
 LOOKS = (RotateRequest(), UnlockKeyRequest())
 """Read-only requests to methods that can also write."""

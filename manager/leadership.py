@@ -171,6 +171,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                     part(controller, broker, context.clock, context.ids, locks, context.sealer.open).run()
                 )
             group.create_task(certificates.run())
+            group.create_task(control.supervisor.run())
             group.create_task(roles.run())
             controller.observe(lambda revision, changes: _roles_noticed(roles, changes))
             guard = Guard(control, controller, context.clock)

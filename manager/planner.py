@@ -49,11 +49,11 @@ class Transaction:
         if changed is not None:
             self.changes.append(changed)
 
-    def undo(self) -> None:
-        """Undo only this mutation's staged changes."""
-        for changed in reversed(self.changes):
+    def undo(self, keep: int = 0) -> None:
+        """Undo only this mutation's staged changes, except the first `keep`."""
+        for changed in reversed(self.changes[keep:]):
             self._state.stage(kind_of(changed.obj), changed.obj.id, changed.before)
-        self.changes.clear()
+        del self.changes[keep:]
 
 
 def stamped(obj: Object, now: float, version: int | None = None) -> Object:

@@ -23,6 +23,7 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
+    StackRevision,
     Task,
     Volume,
     kind_of,
@@ -118,6 +119,8 @@ class Tables:
         self.services_by_config = self._index(Service, lambda s: _ids(s.spec.task.container.configs))
         self.services_by_volume = self._index(Service, lambda s: named_volumes(s.spec.task))
         self.services_by_dependency = self._index(Service, lambda s: [d.service for d in s.spec.depends_on])
+        self.revisions_by_stack = self._index(StackRevision, lambda revision: (revision.stack,))
+        self.revisions_by_file = self._index(StackRevision, lambda revision: revision.files)
 
     def table(self, kind: type[ObjectT]) -> Mapping[str, ObjectT]:
         # Each table holds only its kind
@@ -264,6 +267,14 @@ class View:
     def services_with_volume(self, name: str) -> list[Service]:
         """Return the services that mount the volume `name`, or per-slot volumes derived from it."""
         return self._tables.services_by_volume.get(name)
+
+    def revisions(self, stack: str) -> list[StackRevision]:
+        """Return the stack's history, oldest first."""
+        return sorted(self._tables.revisions_by_stack.get(stack), key=lambda revision: revision.number)
+
+    def revisions_with_file(self, id: str) -> list[StackRevision]:
+        """Return the revisions that need the config or secret with this id."""
+        return self._tables.revisions_by_file.get(id)
 
     def services_depending_on(self, name: str) -> list[Service]:
         """Return the services that list the service `name` in depends_on."""

@@ -29,7 +29,16 @@ from pyswarm.transport import wire  # noqa: E402
 
 FILES = {
     "objects": (specs, objects),
-    "api": (api.control, api.users, api.streams, api.usage, api.domains, api.dispatcher, api.membership),
+    "api": (
+        api.control,
+        api.releases,
+        api.users,
+        api.streams,
+        api.usage,
+        api.domains,
+        api.dispatcher,
+        api.membership,
+    ),
 }
 HEADER = """// {title}
 // Kept in step with {modules} by proto/generate.py, which never changes a number.

@@ -28,6 +28,8 @@ from pyswarm.api import (
     FiguresResponse,
     Filter,
     GetRequest,
+    GetRevisionRequest,
+    GetRevisionResponse,
     InfoResponse,
     IssueClientRequest,
     IssueClientResponse,
@@ -43,6 +45,8 @@ from pyswarm.api import (
     RemoveStackRequest,
     RemoveUserRequest,
     RenewCertificateRequest,
+    RevisionsRequest,
+    RollbackStackRequest,
     RotateCARequest,
     RotateRequest,
     SaveUserRequest,
@@ -66,6 +70,7 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
+    StackRevision,
     Task,
     User,
     Volume,
@@ -378,6 +383,20 @@ class Client:
 
     async def remove_stack(self, stack: str) -> DeployResponse:
         return await self._stub.unary("Control.RemoveStack", RemoveStackRequest(stack=stack))
+
+    async def revisions(self, stack: str = "") -> tuple[StackRevision, ...]:
+        """Return a stack's history, oldest first, or the newest revision of every stack."""
+        return (await self._stub.unary("Control.Revisions", RevisionsRequest(stack=stack))).revisions
+
+    async def revision(self, stack: str, number: int = 0, *, secrets: bool = False) -> GetRevisionResponse:
+        """Return a revision with its content, or for 0 what runs now. See GetRevisionRequest."""
+        request = GetRevisionRequest(stack=stack, number=number, secrets=secrets)
+        return await self._stub.unary("Control.GetRevision", request)
+
+    async def rollback_stack(self, stack: str, number: int = 0, *, dry_run: bool = False) -> DeployResponse:
+        """Restore a revision, by default the last one that worked, as a new revision."""
+        request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run)
+        return await self._stub.unary("Control.RollbackStack", request, timeout=300)
 
     async def join_tokens(self, rotate: RotateRequest | None = None) -> JoinTokensResponse:
         """Return the current join tokens, after rotating those that `rotate` selects."""

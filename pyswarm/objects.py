@@ -643,6 +643,67 @@ class Config(Message):
     spec: ConfigSpec = field(default_factory=ConfigSpec)
 
 
+RevisionTrigger = Literal["deploy", "web", "git", "image", "rollback", "service", "existing"]
+"""What made a revision: `stack deploy`, the web UI, a followed git repository, an image update, a rollback, changes to
+single services (which is how Docker's client deploys), or a manager that found the stack running without one."""
+RevisionState = Literal["pre_deploy", "deploying", "succeeded", "failed", "superseded"]
+"""A revision is `superseded` if the next one began before it had an outcome."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StackRevision(Message):
+    """One release of a stack. The revisions with the same `stack` are its history. See `manager.releases`."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    stack: str = ""
+    number: int = 0
+    """1 for a stack's first revision."""
+    author: str = ""
+    """Who deployed it, named as in events; "" for the managers."""
+    author_id: str = ""
+    """The id of that user, if registered. The steps that the managers take for the revision need their permissions."""
+    trigger: RevisionTrigger = "deploy"
+    commit: str = ""
+    message: str = ""
+    restores: int = 0
+    """For a rollback: the number of the revision that it restores."""
+    atomic: bool = False
+    timeout: float = 0.0
+    """See `pyswarm.api.Release` for this and `atomic`."""
+    state: RevisionState = "deploying"
+    reason: Reason | None = None
+    """Why it failed."""
+    output: str = ""
+    """The last log lines of its `pre_deploy` commands, and of the task that made it fail."""
+    rolled_back_by: int = 0
+    """For a failed atomic revision: the number of the revision that rolls it back."""
+    rollback_refusal: Reason | None = None
+    """For a failed atomic revision: why it could not be rolled back."""
+    started_at: float = 0.0
+    applied_at: float = 0.0
+    """When the services got its specs; 0 until its `pre_deploy` commands have succeeded."""
+    finished_at: float = 0.0
+    services: tuple[str, ...] = ()
+    """The names of the services that must converge."""
+    changed: tuple[str, ...] = ()
+    """The names of the services that it creates, updates or removes."""
+    pre_deploy: tuple[str, ...] = ()
+    """The names of the services whose `pre_deploy` command has not succeeded yet, in order."""
+    job: str = ""
+    """The id of the job that is running the first of those commands."""
+    started_early: tuple[str, ...] = ()
+    """The ids of the new services that were created because a command depends on them."""
+    images: tuple[str, ...] = ()
+    """The images that it needs, which are not pruned."""
+    files: tuple[str, ...] = ()
+    """The ids of the secrets and configs that it needs, which are not pruned."""
+    has_sources: bool = False
+    """Whether its content includes the files that it was deployed from."""
+    content: bytes = b""
+    """Its `RevisionContent`, compressed and encrypted. Empty in every API response."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JoinTokens(Message):
     worker: str = ""
@@ -1114,9 +1175,31 @@ class Assignments(Message):
     """The tasks that the `preflight_for` of `tasks` name. They are not assigned to the node."""
 
 
-Object = Cluster | Node | Service | Task | Network | Volume | Secret | Config | Certificate | Issuer
+Object = (
+    Cluster
+    | Node
+    | Service
+    | Task
+    | Network
+    | Volume
+    | Secret
+    | Config
+    | Certificate
+    | Issuer
+    | StackRevision
+)
 Kind = Literal[
-    "cluster", "node", "service", "task", "network", "volume", "secret", "config", "certificate", "issuer"
+    "cluster",
+    "node",
+    "service",
+    "task",
+    "network",
+    "volume",
+    "secret",
+    "config",
+    "certificate",
+    "issuer",
+    "revision",
 ]
 
 KINDS: Mapping[Kind, type[Object]] = {
@@ -1130,8 +1213,9 @@ KINDS: Mapping[Kind, type[Object]] = {
     "config": Config,
     "certificate": Certificate,
     "issuer": Issuer,
+    "revision": StackRevision,
 }
-INTERNAL_KINDS: frozenset[Kind] = frozenset({"certificate", "issuer"})
+INTERNAL_KINDS: frozenset[Kind] = frozenset({"certificate", "issuer", "revision"})
 """The kinds that List, Get and Events do not serve. Clients see them only through methods of their own."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
@@ -1143,6 +1227,6 @@ def kind_of(obj: Object) -> Kind:
 
 def unique_name(obj: Object) -> str:
     """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
-    if isinstance(obj, (Task, Node, Cluster, Certificate, Issuer)):
+    if isinstance(obj, (Task, Node, Cluster, Certificate, Issuer, StackRevision)):
         return ""
     return obj.spec.name

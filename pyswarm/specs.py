@@ -566,6 +566,8 @@ class ServiceSpec(Message):
     stopped: bool = False
     """Whether a replicated service is stopped (`compose stop`). Its tasks stop and are not replaced; the slots and
     their last tasks remain, for inspection and for `compose start`."""
+    pre_deploy: tuple[str, ...] = ()
+    """A command that a stack deploy runs once, with the new spec, before it changes any service."""
     asked: str = ""
     """JSON with the parts of a Docker client's request that the other fields do not capture."""
     standalone: Literal["", "keep", "remove"] = ""
@@ -767,6 +769,8 @@ class ClusterSpec(Message):
     labels: StrMap = field(default_factory=_map)
     task_history_limit: int = 5
     """Number of stopped tasks kept per slot; a negative value keeps all."""
+    stack_history_limit: int = 10
+    """Number of revisions kept per stack."""
     heartbeat_period: float = 1.0
     """Seconds between an agent's heartbeats."""
     heartbeat_grace: float = 3.0

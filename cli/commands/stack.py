@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -23,18 +24,19 @@ from cli.app import (
 from cli.commands.completion import complete_stacks
 from cli.commands.service import converge, show_tasks
 from cli.compose.files import Sources, explained, rendered, show_warnings, warnings_of
-from cli.lazy import LazyGroup, option_set
+from cli.lazy import Entry, LazyGroup, option_set
 from cli.output import rows
 from cli.output.domains import show_addresses
 from cli.output.table import Layout, formatted, row
 from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.removal import until_gone
-from pyswarm.api import DeployRequest
+from pyswarm.api import DeployRequest, Release
 from pyswarm.api.node_commands import BuildImage, build_secret
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 from pyswarm.validation.stacks import action_line, check_name
 
@@ -42,12 +44,24 @@ if TYPE_CHECKING:
     from compose.convert import Build, StackSpecs
     from compose.deployment import Planned
     from compose.project import Project
+    from compose.sources import Recorder
     from pyswarm.client import Client
 
 STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace"), quiet="Name")
 
 
-@click.group(cls=LazyGroup, aliases={"up": "deploy", "down": "rm"})
+ENTRIES = {
+    "diff": Entry("cli.releases.history:diff", "Show what changed between two revisions of a stack."),
+    "export": Entry("cli.releases.export:export", "Print or save the files of a stack's revision."),
+    "history": Entry("cli.releases.history:history", "List the revisions of a stack, newest first."),
+    "rollback": Entry("cli.releases.history:rollback", "Return a whole stack to an earlier revision."),
+    "run": Entry(
+        "cli.releases.run:run", "Run a one-off command with a service's settings, or a scheduled job now."
+    ),
+}
+
+
+@click.group(cls=LazyGroup, entries=ENTRIES, aliases={"up": "deploy", "down": "rm"})
 def stack() -> None:
     """Manage stacks."""
 
@@ -130,12 +144,12 @@ image_options = option_set(
 """The options that decide which images a deploy uses."""
 
 
-def load(name: str, sources: Sources) -> tuple[Project, StackSpecs]:
+def load(name: str, sources: Sources, recorder: Recorder | None = None) -> tuple[Project, StackSpecs]:
     """Load the project and the stack's specs, and print any warnings. Raises Invalid with all errors found."""
     from compose import deployment
 
     check_name(name)
-    project = sources.project(use=lambda project: deployment.specs_of(project, name))
+    project = sources.project(use=lambda project: deployment.specs_of(project, name), recorder=recorder)
     if not sources.files and project.files:
         warn(f"Using {project.files[0]}")
     with explained():
@@ -162,7 +176,8 @@ async def _refuse_foreign_file(client: Client, project: Project, specs: StackSpe
     found = Path(project.files[0]).absolute()
     if found.parent not in Path.cwd().parents:
         return
-    deployed = {each.spec.name for each in await client.services([("label", f"{STACK_LABEL}={specs.stack}")])}
+    services = await client.services([("label", f"{STACK_LABEL}={specs.stack}")])
+    deployed = {each.spec.name for each in services if ONE_OFF_LABEL not in each.spec.labels}
     if missing := sorted(deployed - {each.name for each in specs.services}):
         raise Invalid(
             f"{found} was found in a parent directory, and does not define {', '.join(missing)} of the stack "
@@ -186,6 +201,10 @@ async def _refuse_foreign_file(client: Client, project: Project, specs: StackSpe
 @image_options
 @click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
 @click.option("--no-build", is_flag=True, help="Do not build the images of services with `build`.")
+@click.option(
+    "--atomic", is_flag=True, help="Roll the whole stack back if any service fails, or on --timeout."
+)
+@click.option("-m", "--message", default="", help="Describe the revision in `stack history`.")
 @stack_argument
 def deploy(
     name: str,
@@ -198,12 +217,15 @@ def deploy(
 ) -> None:
     """Deploy a new stack or update an existing stack, atomically."""
     from compose import deployment
+    from compose.sources import Recorder
 
-    sources = Sources.of(options)
-    project, specs = load(name, sources)
+    sources, recorder = Sources.of(options), Recorder()
+    project, specs = load(name, sources, recorder)
+    recorded = recorder.sources(project, specs, os.environ, sources.env_files, sources.profiles)
     if no_build:
         specs = replace(specs, builds=())
     request = _request(specs, prune, resolve_image, with_registry_auth)
+    request = replace(request, release=replace(_release(project, options), sources=recorded))
 
     async def work(client: Client) -> None:
         if not sources.files:
@@ -222,6 +244,16 @@ def deploy(
     current_app().run(work)
 
 
+def _release(project: Project, options: Mapping[str, Any]) -> Release:
+    from cli.releases.commit import checked_out
+
+    commit, subject = checked_out(Path(project.directory))
+    timeout = options["timeout"] if options["atomic"] else None
+    return Release(
+        commit=commit, message=options["message"] or subject, atomic=options["atomic"], timeout=timeout or 0.0
+    )
+
+
 def _request(specs: StackSpecs, prune: bool, resolve_image: str, with_registry_auth: bool) -> DeployRequest:
     from compose.deployment import request_of
 
@@ -234,6 +266,7 @@ def _request(specs: StackSpecs, prune: bool, resolve_image: str, with_registry_a
 
 
 async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, Any]) -> None:
+    from cli.releases import rollout
     from compose.deployment import waited_for
     from compose.plan import summary
 
@@ -242,6 +275,12 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
         warn(summary(request.stack, Counter(each.action for each in answer.actions)))
     for text in answer.warnings:
         warn(f"warning: {text}")
+    revision = answer.stack_revision
+    if revision is not None and revision.state == "pre_deploy":
+        if options.get("detach"):
+            click.echo(f"Revision {revision.number} of {request.stack} starts with its pre_deploy commands")
+            return
+        await rollout.pre_deploy(client, revision, options)
     for line in filter(None, map(action_line, answer.actions)):
         click.echo(line)
     if all(each.action == "unchanged" for each in answer.actions):
@@ -250,8 +289,9 @@ async def _deploy(client: Client, request: DeployRequest, options: Mapping[str, 
         await _warn_of_nodes(client)
     if options.get("detach"):
         return
-    ids = await waited_for(client, request, answer)
-    if ids:
+    if revision is not None:
+        await rollout.follow(client, revision, options)
+    elif ids := await waited_for(client, request, answer):
         await converge(client, ids, options)
 
 
@@ -421,7 +461,7 @@ def config(format: str, skip_interpolation: bool, **options: Any) -> None:
 # ------------------------------------------------------------------------------------------- looking
 
 
-async def _suggestion(client: Client, name: str) -> str:
+async def suggestion(client: Client, name: str) -> str:
     """Return ` (did you mean shop?)` if another stack has a similar name, and "" otherwise."""
     stacks = {each.spec.labels[STACK_LABEL] for each in await client.services([("label", STACK_LABEL)])}
     return did_you_mean(name, sorted(stacks - {name}))
@@ -455,7 +495,7 @@ async def services(client: Client, name: str, filters: tuple[str, ...], format: 
     found, counts = await client.counted([("label", f"{STACK_LABEL}={name}")])
     if not found:
         warn(
-            f"Nothing found in stack: {name}{await _suggestion(client, name)}"
+            f"Nothing found in stack: {name}{await suggestion(client, name)}"
         )  # not an error in Docker, except for `stack ps`
         return
     if filters:
@@ -478,7 +518,7 @@ async def ps(
     label = [("label", f"{STACK_LABEL}={name}")]
     tasks = await client.tasks(label)
     if not tasks and not await client.services(label):
-        raise NotFound(f"nothing found in stack: {name}{await _suggestion(client, name)}")
+        raise NotFound(f"nothing found in stack: {name}{await suggestion(client, name)}")
     if filters:
         matching = {each.id for each in await client.tasks(values.filters(filters))}
         tasks = tuple(each for each in tasks if each.id in matching)
@@ -502,7 +542,7 @@ async def remove(client: Client, names: tuple[str, ...], detach: bool, timeout: 
         try:
             answer = await client.remove_stack(name)
         except NotFound:
-            warn(f"Nothing found in stack: {name}{await _suggestion(client, name)}")
+            warn(f"Nothing found in stack: {name}{await suggestion(client, name)}")
             continue
         for action in answer.actions:
             click.echo(action_line(replace(action, action="remove")))

@@ -69,6 +69,7 @@ def swarm() -> None:
     help="PEM file of the web UI's certificate; \"\" uses the node's certificate.",
 )
 @click.option("--ui-key", metavar="FILE", help="PEM file of the key for --ui-cert.")
+@click.option("--stack-history-limit", type=int, help="Number of revisions to keep per stack (default 10).")
 @click.option(
     "--task-history-limit",
     type=int,
@@ -93,8 +94,8 @@ async def update(
     if not changes and not log:
         raise click.UsageError(
             "specify a setting to change: --autolock, --cert-expiry, --dispatcher-heartbeat, "
-            "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --task-history-limit, "
-            "--ui-addr, --ui-cert"
+            "--external-ca, --max-snapshots, --rebalance, --snapshot-interval, --stack-history-limit, "
+            "--task-history-limit, --ui-addr, --ui-cert"
         )
     cluster = await cluster_of(client)
     changes["raft"] = replace(cluster.spec.raft, **log)

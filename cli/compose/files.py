@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from compose.interpolate import Variable
     from compose.load import Passes
     from compose.project import Project
+    from compose.sources import Recorder
 
 _KEY = "pyswarm.compose"
 
@@ -56,11 +57,18 @@ class Sources:
         return Path(self.project_directory) if self.project_directory else None
 
     def project(
-        self, passes: Passes | None = None, use: Callable[[Project], object] | None = None
+        self,
+        passes: Passes | None = None,
+        use: Callable[[Project], object] | None = None,
+        recorder: Recorder | None = None,
     ) -> Project:
         """Load the project. Without `passes`, all loader passes run. For `use`, see `load_project`."""
         from compose.load import ALL_PASSES, load_project
+        from compose.start import DISK
 
+        arguments = self._load_arguments()
+        if recorder is not None:
+            arguments["stdin"] = lambda: recorder.stdin(sys.stdin.read())
         with explained():
             return load_project(
                 self.files,
@@ -68,7 +76,8 @@ class Sources:
                 strict=self.strict,
                 use=use,
                 passes=passes or ALL_PASSES,
-                **self._load_arguments(),
+                disk=recorder or DISK,
+                **arguments,
             )
 
     def template(self, passes: Passes | None = None) -> dict[str, object]:

@@ -12,7 +12,7 @@ import signal
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 import click
 
@@ -39,6 +39,7 @@ from pyswarm.validation import capabilities
 if TYPE_CHECKING:
     from compose.convert import StackSpecs
     from compose.project import Project
+    from pyswarm.client import Client
 
 REPORTED = 10.0
 """Seconds to wait for a node to report how a container exited."""
@@ -172,7 +173,8 @@ async def run(scope: Scope, service: str, argv: tuple[str, ...], **options: Any)
     if options["detach"]:
         click.echo(made.spec.name)
         return 0
-    return await _Foreground(scope, made, tty, stdin).run(remove=bool(options["remove"]))
+    foreground = Foreground(scope.client, made, _ProjectWatcher(scope, made), tty, stdin)
+    return await foreground.run(remove=bool(options["remove"]))
 
 
 def has_input() -> bool:
@@ -276,27 +278,38 @@ async def _create(scope: Scope, spec: ServiceSpec) -> Service:
     return made
 
 
-async def _task_of(scope: Scope, made: Service) -> Task | None:
-    """Return the one-off's task, or None if it has none yet. Raises NotStarted if it cannot start."""
-    await scope.refresh()
-    if made.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
-        raise NotStarted("\n".join(problems))
-    found = containers([made], scope.tasks)
-    if not found:
-        return None
-    task = found[0].task
-    if stage(task) == "failed" or (
-        not alive(task.status.state) and task.status.exit_code is None and task.status.err
-    ):
-        raise NotStarted(f"container {made.spec.name}: {task.status.err or 'could not be started'}")
-    return task
+class OneOffWatcher(Protocol):
+    """Follows the task of a one-off."""
+
+    async def task(self) -> Task | None:
+        """Return the task, or None if there is none yet. Raises an error if it will never start."""
+        ...
+
+    async def wait_for_change(self) -> None: ...
 
 
-class _Foreground:
+class _ProjectWatcher:
+    def __init__(self, scope: Scope, made: Service) -> None:
+        self._scope = scope
+        self._made = made
+
+    async def task(self) -> Task | None:
+        scope = self._scope
+        await scope.refresh()
+        if self._made.spec.depends_on and (problems := blocked(scope.services, scope.tasks)):
+            raise NotStarted("\n".join(problems))
+        return next((each.task for each in containers([self._made], scope.tasks)), None)
+
+    async def wait_for_change(self) -> None:
+        await self._scope.wait_for_change()
+
+
+class Foreground:
     """A one-off container attached to this process's streams."""
 
-    def __init__(self, scope: Scope, made: Service, tty: bool, stdin: bool) -> None:
-        self._scope = scope
+    def __init__(self, client: Client, made: Service, watcher: OneOffWatcher, tty: bool, stdin: bool) -> None:
+        self._client = client
+        self._watcher = watcher
         self._made = made
         self._tty = tty
         self._stdin = stdin
@@ -327,7 +340,7 @@ class _Foreground:
             await self._sending.end()
             if remove or not ended:
                 with contextlib.suppress(NotFound):
-                    await self._scope.client.remove("service", self._made.id)
+                    await self._client.remove("service", self._made.id)
 
     def _interrupted(self, number: signal.Signals, work: asyncio.Future[int]) -> None:
         self._interrupts += 1
@@ -335,14 +348,25 @@ class _Foreground:
             work.cancel()
             return
         asked = Kill(task=self._task.id, signal=number.name)
-        self._sending.start(node_client.ask(self._scope.client, asked, node=self._task.node_id))
+        self._sending.start(node_client.ask(self._client, asked, node=self._task.node_id))
+
+    async def _started(self) -> Task | None:
+        """Return the one-off's task, or None if it has none yet. Raises NotStarted if it cannot start."""
+        task = await self._watcher.task()
+        if task is None:
+            return None
+        if stage(task) == "failed" or (
+            not alive(task.status.state) and task.status.exit_code is None and task.status.err
+        ):
+            raise NotStarted(f"container {self._made.spec.name}: {task.status.err or 'could not be started'}")
+        return task
 
     async def _work(self) -> int:
         while True:
-            task = await _task_of(self._scope, self._made)
+            task = await self._started()
             if task is not None and task.status.state >= TaskState.STARTING:
                 break
-            await self._scope.wait_for_change()
+            await self._watcher.wait_for_change()
         if not alive(task.status.state):
             return exit_code(task)
         self._task = task
@@ -353,10 +377,10 @@ class _Foreground:
     async def _failed(self) -> int:
         """Raise NotStarted if the container cannot be created; otherwise wait forever."""
         while True:
-            task = await _task_of(self._scope, self._made)
+            task = await self._started()
             if task is not None and task.status.state >= TaskState.RUNNING:
                 await asyncio.Event().wait()
-            await self._scope.wait_for_change()
+            await self._watcher.wait_for_change()
 
     async def _attached(self, task: Task) -> int:
         from cli.commands.execute import attach
@@ -370,7 +394,7 @@ class _Foreground:
         )
         keys = Keys(DETACH_KEYS)
         try:
-            return await attach(self._scope.client, start, keys)
+            return await attach(self._client, start, keys)
         except Conflict:
             if keys.complete:
                 raise _DetachedError from None
@@ -383,10 +407,10 @@ class _Foreground:
         not start. Raises `error` if the node does not report either soon."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(REPORTED):
-                while (task := await _task_of(self._scope, self._made)) is not None:
+                while (task := await self._started()) is not None:
                     if not alive(task.status.state):
                         return exit_code(task)
-                    await self._scope.wait_for_change()
+                    await self._watcher.wait_for_change()
         raise error
 
 

@@ -75,6 +75,7 @@ _SERVICE_EXTRA = (
     ("volumes_move_after", "VolumesMoveAfter"),
     ("rebalance", "Rebalance"),
     ("domains", "Domains"),
+    ("pre_deploy", "PreDeploy"),
     ("stopped", "Stopped"),
     ("standalone", "Standalone"),
 )

@@ -11,7 +11,7 @@ from dataclasses import replace
 from manager.allocator import check_ports
 from manager.control import query
 from manager.control.domains import check_domains
-from manager.orchestrator.jobs_state import busy
+from manager.orchestrator.jobs_state import only_retrying
 from manager.planner import Transaction
 from manager.state import View
 from pyswarm.errors import AlreadyExists, Conflict, Invalid, NotFound
@@ -26,7 +26,9 @@ from pyswarm.objects import (
     UpdateStatus,
     Volume,
 )
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import (
+    STACK_LABEL,
     ClusterSpec,
     FileReference,
     NetworkAttachmentSpec,
@@ -202,6 +204,14 @@ def with_login(spec: ServiceSpec, service: Service | None) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, registry_auth=service.spec.task.registry_auth))
 
 
+def with_one_off_login(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Give a one-off job the registry credentials of its service, which clients cannot read. The two must be in the
+    same stack, so that the caller could also update that service."""
+    service = view.service_named(spec.labels.get(ONE_OFF_LABEL, ""))
+    own = service is not None and service.spec.labels.get(STACK_LABEL) == spec.labels.get(STACK_LABEL)
+    return with_login(spec, service if own else None)
+
+
 def with_previous_login(spec: ServiceSpec, view: View) -> ServiceSpec:
     """Like `with_login`, but with the credentials from before the service's last update."""
     service = view.by_name(Service, spec.name)
@@ -220,7 +230,7 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
     if after is None:
         return next_run if before is None else job
     if spec.task.force_update > service.spec.task.force_update:
-        if after.concurrency == "forbid" and busy(tx.view.tasks_of_service(service.id)):
+        if after.concurrency == "forbid" and not only_retrying(tx.view.tasks_of_service(service.id)):
             raise Conflict(
                 f"service {spec.name}: the job is still running and its concurrency is `forbid`: try again when "
                 "the run has finished"

@@ -25,12 +25,14 @@ from pyswarm.objects import (
     Object,
     Secret,
     Service,
+    StackRevision,
     Task,
     TaskState,
     Volume,
     unique_name,
     volume_name,
 )
+from pyswarm.specs import STACK_LABEL
 from pyswarm.status.replica_counts import count_tasks
 
 Matcher = Callable[[Object, str, View], bool]
@@ -107,6 +109,8 @@ def _live(matches: list[Object]) -> list[Object]:
 
 
 def labels_of(obj: Object) -> Mapping[str, str]:
+    if isinstance(obj, StackRevision):
+        return {STACK_LABEL: obj.stack}
     if isinstance(obj, (Certificate, Issuer)):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels

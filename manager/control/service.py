@@ -31,6 +31,8 @@ from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
 from manager.planner import Transaction
+from manager.releases import deploys, history, reading
+from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
 from manager.volumes.backups import REPOSITORY_VERBS, notes_on_existing_backups, with_repository
 from pyswarm.api import (
@@ -45,6 +47,8 @@ from pyswarm.api import (
     FiguresRequest,
     FiguresResponse,
     GetRequest,
+    GetRevisionRequest,
+    GetRevisionResponse,
     InfoResponse,
     IssueClientRequest,
     IssueClientResponse,
@@ -58,6 +62,9 @@ from pyswarm.api import (
     ObjectBox,
     RemoveRequest,
     RemoveStackRequest,
+    RevisionsRequest,
+    RevisionsResponse,
+    RollbackStackRequest,
     RotateCARequest,
     RotateRequest,
     SpecBox,
@@ -67,6 +74,7 @@ from pyswarm.api import (
     UnlockKeyResponse,
     UpdateRequest,
 )
+from pyswarm.api.node_commands import PruneImages
 from pyswarm.clock import Clock, encode_id
 from pyswarm.concurrency import run_concurrently, within
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied, Unavailable, named
@@ -156,6 +164,7 @@ class Control:
         self.set_password, self.sign_in, self.sign_out = people.set_password, people.sign_in, people.sign_out
         self.renew_session = people.renew_session
         self.events = Events(controller, clock).stream
+        self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs)
 
     def _access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self._clock.now())
@@ -177,6 +186,16 @@ class Control:
             return result
 
         return judged
+
+    def _recorded(self, peer: Peer, mutation: Callable[[Transaction], T]) -> Callable[[Transaction], T]:
+        """Like `_as`, for a mutation of one object. A change to a stack's service becomes a revision of that stack."""
+
+        def recorded(tx: Transaction) -> T:
+            result = self._as(peer, mutation)(tx)
+            history.record_changes(tx, self._builder)
+            return result
+
+        return recorded
 
     # ------------------------------------------------------------------------------ reads
 
@@ -248,7 +267,7 @@ class Control:
             pinned, _ = await self._pinned(peer, [spec.service], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         id = _id_for(request.idempotency_key)
-        return box(await self._when_free(self._as(peer, lambda tx: self._create(tx, spec, id, peer))))
+        return box(await self._when_free(self._recorded(peer, lambda tx: self._create(tx, spec, id, peer))))
 
     async def _pinned(
         self, peer: Peer, specs: Sequence[ServiceSpec], resolve: str, *, keep: bool = False
@@ -284,7 +303,7 @@ class Control:
                 raise Conflict("another user has already created an object with this idempotency key")
             return known
         if spec.service is not None:
-            return desired.create_service(tx, spec.service, id)
+            return desired.create_service(tx, desired.with_one_off_login(tx.view, spec.service), id)
         if spec.network is not None:
             return self._builder.network(tx, spec.network, id)
         if spec.volume is not None:
@@ -304,7 +323,9 @@ class Control:
             pinned, _ = await self._pinned(peer, [asked], request.resolve_image)
             spec = replace(spec, service=pinned[0])
         request = replace(request, spec=spec)
-        return box(await self._controller.submit(self._as(peer, lambda tx: self._update(tx, request, peer))))
+        return box(
+            await self._controller.submit(self._recorded(peer, lambda tx: self._update(tx, request, peer)))
+        )
 
     def _update(self, tx: Transaction, request: UpdateRequest, peer: Peer) -> Object:
         access = self._access(tx.view, peer)
@@ -357,12 +378,13 @@ class Control:
             obj = query.find(tx.view, kind, request.ref, self._access(tx.view, peer).sees)
             removal.remove(tx, kind, obj.id, force=request.force)
 
-        await self._controller.submit(self._as(peer, remove))
+        await self._controller.submit(self._recorded(peer, remove))
         return Empty()
 
     async def deploy(self, request: DeployRequest, peer: Peer) -> DeployResponse:
         services, warnings = await self._pinned_for_deploy(peer, request)
         request = replace(request, services=tuple(services))
+        await self.supervisor.advance(request.stack)
         deploy = self._as(peer, lambda tx: self._deploy(tx, request, peer))
         response = await self._when_free(partial(_dry_run, deploy) if request.dry_run else deploy)
         created = (each.id for each in response.actions if (each.kind, each.action) == ("volume", "create"))
@@ -377,6 +399,7 @@ class Control:
         return replace(
             response,
             warnings=(*warnings, *response.warnings, *existing),
+            keeps_revisions=True,
             revision=self._controller.state.revision,
         )
 
@@ -395,8 +418,34 @@ class Control:
         return specs, [*warnings, *more]
 
     def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
-        self._access(tx.view, peer).judge_stack(tx.view, request)
-        return self._builder.deploy(tx, request)
+        access = self._access(tx.view, peer)
+        access.judge_stack(tx.view, request)
+        return deploys.deploy(tx, self._builder, request, access)
+
+    async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
+        def roll_back(tx: Transaction) -> DeployResponse:
+            access = self._access(tx.view, peer)
+            access.judge_stack(tx.view, DeployRequest(stack=request.stack))
+            return deploys.rollback(tx, self._builder, request.stack, request.number, access)
+
+        await self.supervisor.advance(request.stack)
+        mutation = self._as(peer, roll_back)
+        return await self._when_free(partial(_dry_run, mutation) if request.dry_run else mutation)
+
+    async def revisions(self, request: RevisionsRequest, peer: Peer) -> RevisionsResponse:
+        await self.supervisor.advance(
+            request.stack
+        )  # a client that has seen it converge must see the outcome too
+        return await self._controller.read_latest(
+            lambda view: RevisionsResponse(
+                revisions=reading.revisions(view, request.stack, self._access(view, peer))
+            )
+        )
+
+    async def get_revision(self, request: GetRevisionRequest, peer: Peer) -> GetRevisionResponse:
+        return await self._controller.read_latest(
+            lambda view: reading.revision(view, self._builder, request, self._access(view, peer))
+        )
 
     async def remove_stack(self, request: RemoveStackRequest, peer: Peer) -> DeployResponse:
         return await self._controller.submit(
@@ -509,6 +558,8 @@ class Control:
             first = await self._controller.read(
                 partial(with_repository, command=first, unseal=self._builder.unseal)
             )
+        if first.verb == PruneImages.verb:
+            first = await self._controller.read(partial(reading.keeping_images, command=first))
         node_id = (await self._find("node", first.node, peer)).id if first.node else self._own.node_id
         async with (
             self._broker.ask(node_id, Demand(id="", command=replace(first, node=node_id))) as conversation,

@@ -35,6 +35,7 @@ from pyswarm.objects import (
     Service,
     Volume,
 )
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import (
     STACK_LABEL,
     VERSION_OF_LABEL,
@@ -226,7 +227,7 @@ class Builder:
         warnings: list[str],
     ) -> list[DeployAction]:
         keep: dict[Kind, set[str]] = {
-            "service": {s.name for s in request.services},
+            "service": {s.name for s in request.services} | _one_off_jobs(tx.view),
             "network": {n.name for n in request.networks},
             "secret": _kept_versions(tx.view, request.stack, "secret", names),
             "config": _kept_versions(tx.view, request.stack, "config", names),
@@ -236,6 +237,11 @@ class Builder:
             for kind in ("service", "network", "secret", "config")
             for action in _remove_stack_objects(tx, request.stack, kind, keep[kind], warnings)
         ]
+
+
+def _one_off_jobs(view: View) -> set[str]:
+    """Return the names of the jobs of `stack run`, which a deploy must not interrupt."""
+    return {service.spec.name for service in view.services() if ONE_OFF_LABEL in service.spec.labels}
 
 
 def _kept_versions(view: View, stack: str, kind: Kind, names: Mapping[tuple[Kind, str], str]) -> set[str]:
@@ -346,7 +352,7 @@ def _remove_stack_objects(
             continue
         if isinstance(obj, (Service, Network)):
             tx.put(replace(obj, pending_delete=True))
-        elif obj.id not in needed:
+        elif obj.id not in needed and not tx.view.revisions_with_file(obj.id):
             tx.delete(obj)
         else:
             continue
@@ -354,14 +360,22 @@ def _remove_stack_objects(
     return actions
 
 
+def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[DeployAction]:
+    """Remove the stack's networks that are not in `keep` and that no service uses."""
+    return _remove_stack_objects(tx, stack, "network", keep, [])
+
+
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
-    """Remove everything in the stack except its volumes. Raises NotFound if it is empty."""
+    """Remove everything in the stack except its volumes, including its history. Raises NotFound if it is empty."""
+    history = tx.view.revisions(stack)
+    for revision in history:
+        tx.delete(revision)
     warnings: list[str] = []
     actions = [
         action
         for kind in ("service", "secret", "config", "network")
         for action in _remove_stack_objects(tx, stack, kind, set(), warnings)
     ]
-    if not actions and not warnings:
+    if not actions and not warnings and not history:
         raise NotFound(f"nothing found in stack: {stack}")
     return DeployResponse(actions=tuple(actions), warnings=tuple(warnings))

@@ -1,4 +1,4 @@
-"""Deletes old versions of secrets and configs once no service, rollback spec or task needs them.
+"""Deletes old versions of secrets and configs once no service, rollback spec, task or revision needs them.
 
 When a stack's file changes, the deploy creates a new version of the object, with its own name and the label
 `pyswarm.version-of`, and updates the services to it. Keys: `("secret", id)`, `("config", id)`."""
@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from typing import TypeVar
 
 from manager.state import Changed, Key, Plan, View
-from pyswarm.objects import Config, Secret, Service, Task, alive
+from pyswarm.objects import Config, Secret, Service, StackRevision, Task, alive
 from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, ServiceSpec, domain_secrets
 
 _File = TypeVar("_File", bound=Secret | Config)
@@ -22,6 +22,9 @@ class VersionCollector:
         before, after, obj = change.before, change.after, change.obj
         if isinstance(obj, (Secret, Config)):
             return _siblings(view, obj) if after is not None and before is None else ()
+        if isinstance(before, StackRevision):
+            released = set(before.files) - set(after.files if isinstance(after, StackRevision) else ())
+            return [(kind, id) for id in sorted(released) for kind in ("secret", "config")]
         if isinstance(before, Service):
             if isinstance(after, Service) and _references(view, after) == _references(view, before):
                 return ()
@@ -96,7 +99,9 @@ def _superseded(view: View, obj: Secret | Config) -> bool:
 
 
 def in_use(view: View, obj: Secret | Config) -> bool:
-    """Return whether a service, its previous spec, or a task that has not exited refers to the object."""
+    """Return whether a service, its previous spec, a live task or a kept revision refers to the object."""
+    if view.revisions_with_file(obj.id):
+        return True
     key = _key(obj)
     users = view.services_with_secret if isinstance(obj, Secret) else view.services_with_config
     if users(obj.id) or any(key in _of_spec(view, s.previous_spec) for s in view.services()):

@@ -4,7 +4,7 @@ A node that is down does not delay a service's removal. Its tasks stay on record
 node returns and stops them. Removed networks are deleted by the allocator.
 
 Keys: `("slot", slot_key)` for one slot's history; `("service", id)` for a service that is being removed, or that is
-removed when its only task exits (`docker run --rm`)."""
+removed when its only task exits (`docker run --rm`, `stack run`)."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from dataclasses import replace
 from manager.orchestrator.tasks import node_lost
 from manager.state import Changed, Key, Plan, View
 from pyswarm.objects import Cluster, Node, Service, Task, TaskState, alive
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.status.standalone import is_standalone
 from pyswarm.status.tasks import age_order, ended_at, lost, slot_key, wanted
 
@@ -43,7 +44,7 @@ class TaskReaper:
                 keys["slot", slot_key(task)] = None
             if view.get(Service, task.service_id) is None:
                 keys["service", task.service_id] = None
-        gone = (s for s in view.services() if s.pending_delete or s.spec.standalone == "remove")
+        gone = (s for s in view.services() if s.pending_delete or _removed_on_exit(s))
         keys.update((("service", s.id), None) for s in gone)
         return keys
 
@@ -68,7 +69,7 @@ def reapable(task: Task) -> bool:
 def _keys_of_task(change: Changed, view: View, task: Task) -> list[Key]:
     service = view.get(Service, task.service_id)
     keys: list[Key] = []
-    if service is None or service.pending_delete or service.spec.standalone == "remove":
+    if service is None or service.pending_delete or _removed_on_exit(service):
         keys.append(("service", task.service_id))
     elif change.after is not None and (
         change.before is None or not wanted(task) or not alive(task.status.state)
@@ -114,10 +115,16 @@ def _dismiss_service(view: View, service_id: str, plan: Plan, gone: dict[str, No
         plan.delete(service)
 
 
+def _removed_on_exit(service: Service) -> bool:
+    """Return whether this is a `--rm` container, or the job of a `stack run`, whose client may be gone by then."""
+    spec = service.spec
+    return spec.standalone == "remove" or (ONE_OFF_LABEL in spec.labels and spec.task.container.attach_first)
+
+
 def _expire(view: View, service_id: str, plan: Plan, now: float) -> None:
     """Remove a `--rm` container's service once its task has exited."""
     service = view.get(Service, service_id)
-    if service is None or service.pending_delete or service.spec.standalone != "remove":
+    if service is None or service.pending_delete or not _removed_on_exit(service):
         return
     tasks = view.tasks_of_service(service_id)
     if not tasks or any(alive(task.status.state) for task in tasks):

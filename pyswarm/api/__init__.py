@@ -10,6 +10,7 @@ from pyswarm.api.dispatcher import *
 from pyswarm.api.domains import *
 from pyswarm.api.membership import *
 from pyswarm.api.methods import *
+from pyswarm.api.releases import *
 from pyswarm.api.streams import *
 from pyswarm.api.usage import *
 from pyswarm.api.users import *

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Literal
 
+from pyswarm.api.releases import Release
 from pyswarm.objects import (
     Cluster,
     Config,
@@ -12,6 +13,7 @@ from pyswarm.objects import (
     Node,
     Secret,
     Service,
+    StackRevision,
     Task,
     User,
     Volume,
@@ -222,6 +224,7 @@ class DeployRequest(Message):
     """When to pin images to their digests: always, changed or never."""
     built_images: tuple[str, ...] = ()
     """The images that were built for this deploy. They are pinned whatever `resolve_image` says."""
+    release: Release = field(default_factory=Release)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -241,6 +244,10 @@ class DeployResponse(Message):
     actions: tuple[DeployAction, ...] = ()
     warnings: tuple[str, ...] = ()
     revision: int = 0
+    stack_revision: StackRevision | None = None
+    """The revision that the request made or repeats. A deploy's dry run has none."""
+    keeps_revisions: bool = False
+    """False from managers before 0.3.0, which ignore `DeployRequest.release` and `ServiceSpec.pre_deploy`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -53,6 +53,13 @@ from pyswarm.api.membership import (
     SealKeysResponse,
     UnlockRequest,
 )
+from pyswarm.api.releases import (
+    GetRevisionRequest,
+    GetRevisionResponse,
+    RevisionsRequest,
+    RevisionsResponse,
+    RollbackStackRequest,
+)
 from pyswarm.api.streams import (
     ExecInputMessage,
     ExecOutputMessage,
@@ -117,6 +124,9 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "IssueClient", IssueClientRequest, IssueClientResponse, roles=_CONTROL),
     Method("Control", "Deploy", DeployRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "RemoveStack", RemoveStackRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
+    Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
+    Method("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, roles=_CONTROL),
     Method("Control", "Events", EventsRequest, EventMessage, server_stream=True, roles=_CONTROL),
     Method("Control", "Logs", LogsRequest, LogMessage, server_stream=True, roles=_CONTROL),
     Method(

@@ -79,6 +79,12 @@ class Code(StrEnum):
     NOT_RESTARTED = auto()
     LAST_RUN_FAILED = auto()
 
+    # Why a stack's revision has failed.
+    SERVICE_FAILED = auto()
+    NOT_CONVERGED = auto()
+    PRE_DEPLOY_FAILED = auto()
+    PRE_DEPLOY_CANCELLED = auto()
+
     # The state of an update, and its causes.
     UPDATING = auto()
     UPDATE_COMPLETED = auto()

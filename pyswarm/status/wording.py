@@ -45,6 +45,11 @@ def _no_suitable_node(fields: Fields) -> str:
     return f"no suitable node ({total} {'node' if total == 1 else 'nodes'}: {listed})"
 
 
+def _not_converged(fields: Fields) -> str:
+    text = f"not converged after {fields['seconds']} s" if fields["seconds"] else "did not converge"
+    return f"{text}: {fields['cause']}" if fields["cause"] else text
+
+
 def _restart_delay(fields: Fields) -> str:
     failures = f", after {fields['failures']} failures in a row" if fields["failures"] else ""
     cause = f" ({fields['cause']})" if fields["cause"] else ""
@@ -127,6 +132,11 @@ TEXT: dict[str, Template] = {
     # Services and jobs.
     Code.NOT_RESTARTED: "{task}: {cause}",
     Code.LAST_RUN_FAILED: "the last run failed: {cause}",
+    # Revisions of stacks.
+    Code.SERVICE_FAILED: "service {service}: {cause}",
+    Code.NOT_CONVERGED: _not_converged,
+    Code.PRE_DEPLOY_FAILED: "the pre_deploy command of {service} failed: {cause}",
+    Code.PRE_DEPLOY_CANCELLED: "its job was removed",
     # Updates.
     Code.UPDATING: _with("update in progress", "cause", " ({cause})"),  # Docker, 0.2.0
     Code.UPDATE_COMPLETED: "update completed",  # Docker

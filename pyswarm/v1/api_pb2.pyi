@@ -206,7 +206,7 @@ class JoinTokensResponse(_message.Message):
     def __init__(self, worker: _Optional[str] = ..., manager: _Optional[str] = ..., addresses: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DeployRequest(_message.Message):
-    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images")
+    __slots__ = ("stack", "services", "networks", "volumes", "secrets", "configs", "prune", "dry_run", "resolve_image", "built_images", "release")
     STACK_FIELD_NUMBER: _ClassVar[int]
     SERVICES_FIELD_NUMBER: _ClassVar[int]
     NETWORKS_FIELD_NUMBER: _ClassVar[int]
@@ -217,6 +217,7 @@ class DeployRequest(_message.Message):
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     BUILT_IMAGES_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
     stack: str
     services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
     networks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.NetworkSpec]
@@ -227,7 +228,8 @@ class DeployRequest(_message.Message):
     dry_run: bool
     resolve_image: str
     built_images: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ...) -> None: ...
+    release: Release
+    def __init__(self, stack: _Optional[str] = ..., services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.SecretSpec, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.ConfigSpec, _Mapping]]] = ..., prune: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., built_images: _Optional[_Iterable[str]] = ..., release: _Optional[_Union[Release, _Mapping]] = ...) -> None: ...
 
 class DeployAction(_message.Message):
     __slots__ = ("kind", "name", "id", "action", "image", "retry")
@@ -246,14 +248,18 @@ class DeployAction(_message.Message):
     def __init__(self, kind: _Optional[str] = ..., name: _Optional[str] = ..., id: _Optional[str] = ..., action: _Optional[str] = ..., image: _Optional[str] = ..., retry: _Optional[bool] = ...) -> None: ...
 
 class DeployResponse(_message.Message):
-    __slots__ = ("actions", "warnings", "revision")
+    __slots__ = ("actions", "warnings", "revision", "stack_revision", "keeps_revisions")
     ACTIONS_FIELD_NUMBER: _ClassVar[int]
     WARNINGS_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
+    STACK_REVISION_FIELD_NUMBER: _ClassVar[int]
+    KEEPS_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     actions: _containers.RepeatedCompositeFieldContainer[DeployAction]
     warnings: _containers.RepeatedScalarFieldContainer[str]
     revision: int
-    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ...) -> None: ...
+    stack_revision: _objects_pb2.StackRevision
+    keeps_revisions: bool
+    def __init__(self, actions: _Optional[_Iterable[_Union[DeployAction, _Mapping]]] = ..., warnings: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., stack_revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., keeps_revisions: _Optional[bool] = ...) -> None: ...
 
 class RemoveStackRequest(_message.Message):
     __slots__ = ("stack",)
@@ -332,6 +338,115 @@ class InfoResponse(_message.Message):
     run_dir: str
     user: _objects_pb2.User
     def __init__(self, cluster: _Optional[_Union[_objects_pb2.Cluster, _Mapping]] = ..., node_id: _Optional[str] = ..., node_addr: _Optional[str] = ..., is_leader: _Optional[bool] = ..., version: _Optional[str] = ..., raft_version: _Optional[str] = ..., managers: _Optional[int] = ..., nodes: _Optional[int] = ..., services: _Optional[int] = ..., tasks_running: _Optional[int] = ..., tasks_paused: _Optional[int] = ..., tasks: _Optional[int] = ..., manager_addresses: _Optional[_Iterable[str]] = ..., state_dir: _Optional[str] = ..., run_dir: _Optional[str] = ..., user: _Optional[_Union[_objects_pb2.User, _Mapping]] = ...) -> None: ...
+
+class SourceFile(_message.Message):
+    __slots__ = ("name", "kind", "data", "source")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    kind: str
+    data: bytes
+    source: str
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., data: _Optional[bytes] = ..., source: _Optional[str] = ...) -> None: ...
+
+class StackSources(_message.Message):
+    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files")
+    class VariablesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    ROOT_FIELD_NUMBER: _ClassVar[int]
+    DIRECTORY_FIELD_NUMBER: _ClassVar[int]
+    COMPOSE_FILES_FIELD_NUMBER: _ClassVar[int]
+    ENV_FILES_FIELD_NUMBER: _ClassVar[int]
+    PROFILES_FIELD_NUMBER: _ClassVar[int]
+    VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    FILES_FIELD_NUMBER: _ClassVar[int]
+    root: str
+    directory: str
+    compose_files: _containers.RepeatedScalarFieldContainer[str]
+    env_files: _containers.RepeatedScalarFieldContainer[str]
+    profiles: _containers.RepeatedScalarFieldContainer[str]
+    variables: _containers.ScalarMap[str, str]
+    files: _containers.RepeatedCompositeFieldContainer[SourceFile]
+    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ...) -> None: ...
+
+class Release(_message.Message):
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout")
+    TRIGGER_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    SOURCES_FIELD_NUMBER: _ClassVar[int]
+    ATOMIC_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    trigger: str
+    commit: str
+    message: str
+    sources: StackSources
+    atomic: bool
+    timeout: float
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ...) -> None: ...
+
+class RevisionContent(_message.Message):
+    __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")
+    SERVICES_FIELD_NUMBER: _ClassVar[int]
+    NETWORKS_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    CONFIGS_FIELD_NUMBER: _ClassVar[int]
+    SOURCES_FIELD_NUMBER: _ClassVar[int]
+    services: _containers.RepeatedCompositeFieldContainer[_objects_pb2.ServiceSpec]
+    networks: _containers.RepeatedCompositeFieldContainer[_objects_pb2.NetworkSpec]
+    volumes: _containers.RepeatedCompositeFieldContainer[_objects_pb2.VolumeSpec]
+    secrets: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Secret]
+    configs: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Config]
+    sources: StackSources
+    def __init__(self, services: _Optional[_Iterable[_Union[_objects_pb2.ServiceSpec, _Mapping]]] = ..., networks: _Optional[_Iterable[_Union[_objects_pb2.NetworkSpec, _Mapping]]] = ..., volumes: _Optional[_Iterable[_Union[_objects_pb2.VolumeSpec, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[_objects_pb2.Secret, _Mapping]]] = ..., configs: _Optional[_Iterable[_Union[_objects_pb2.Config, _Mapping]]] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ...) -> None: ...
+
+class RevisionsRequest(_message.Message):
+    __slots__ = ("stack",)
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    def __init__(self, stack: _Optional[str] = ...) -> None: ...
+
+class RevisionsResponse(_message.Message):
+    __slots__ = ("revisions",)
+    REVISIONS_FIELD_NUMBER: _ClassVar[int]
+    revisions: _containers.RepeatedCompositeFieldContainer[_objects_pb2.StackRevision]
+    def __init__(self, revisions: _Optional[_Iterable[_Union[_objects_pb2.StackRevision, _Mapping]]] = ...) -> None: ...
+
+class GetRevisionRequest(_message.Message):
+    __slots__ = ("stack", "number", "secrets")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    number: int
+    secrets: bool
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., secrets: _Optional[bool] = ...) -> None: ...
+
+class GetRevisionResponse(_message.Message):
+    __slots__ = ("revision", "content")
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_FIELD_NUMBER: _ClassVar[int]
+    revision: _objects_pb2.StackRevision
+    content: RevisionContent
+    def __init__(self, revision: _Optional[_Union[_objects_pb2.StackRevision, _Mapping]] = ..., content: _Optional[_Union[RevisionContent, _Mapping]] = ...) -> None: ...
+
+class RollbackStackRequest(_message.Message):
+    __slots__ = ("stack", "number", "dry_run")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    NUMBER_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    number: int
+    dry_run: bool
+    def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
 
 class IssueClientRequest(_message.Message):
     __slots__ = ("name", "csr", "user")

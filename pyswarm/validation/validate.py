@@ -210,6 +210,8 @@ def _cluster(spec: ClusterSpec) -> Problems:
         yield FieldProblem(
             ("heartbeat_grace",), "must be at least 2 heartbeat periods, or busy nodes would be marked down"
         )
+    if not 2 <= spec.stack_history_limit <= 100:
+        yield FieldProblem(("stack_history_limit",), "must be from 2 to 100")
     if not spec.node_cert_expiry >= 3600:
         yield FieldProblem(("node_cert_expiry",), "at least 1h")
     for name in ("snapshot_interval", "slow_follower_entries"):

@@ -185,12 +185,14 @@ class CliManager:
         add_service(server, "Control", Guard(control, controller, clock), identify_local)
         loop = asyncio.create_task(controller.run())
         await controller.loaded.wait()
+        supervisor = asyncio.create_task(control.supervisor.run() if self._live else asyncio.sleep(0))
         await server.start()
         self._ready.set()
         await self._stop.wait()
         await server.stop(0)
+        supervisor.cancel()
         loop.cancel()
-        await asyncio.gather(loop, return_exceptions=True)
+        await asyncio.gather(supervisor, loop, return_exceptions=True)
 
     def _call(self, mutation: Callable[[Transaction], Any]) -> Any:
         assert self._controller is not None

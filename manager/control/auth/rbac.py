@@ -54,6 +54,8 @@ NEEDS: Mapping[str, PersonRole] = {
     "Logs": "viewer",
     "Stats": "viewer",
     "Figures": "viewer",
+    "Revisions": "viewer",
+    "GetRevision": "viewer",  # its files need the operator role
     "Command": "viewer",  # plus the role that the verb needs
     "IssueClient": "viewer",  # for themselves
     "SetPassword": "viewer",  # their own
@@ -67,6 +69,7 @@ NEEDS: Mapping[str, PersonRole] = {
     "Remove": "operator",
     "Deploy": "operator",
     "RemoveStack": "operator",
+    "RollbackStack": "operator",
     "Exec": "operator",
     "JoinTokens": "admin",
     "RotateCA": "admin",

@@ -37,8 +37,8 @@ def blanked(obj: Object) -> Object:
             spec = replace(obj.spec, ui_key=b"")
             return replace(obj, spec=spec, root_ca=root, unlock_key=b"", users=())
         case Service():
-            spec, previous = _without_auth(obj.spec), obj.previous_spec
-            previous = _without_auth(previous) if previous is not None else None
+            spec, previous = without_auth(obj.spec), obj.previous_spec
+            previous = without_auth(previous) if previous is not None else None
             same = spec is obj.spec and previous is obj.previous_spec
             return obj if same else replace(obj, spec=spec, previous_spec=previous)
         case Task():
@@ -47,5 +47,5 @@ def blanked(obj: Object) -> Object:
             return obj
 
 
-def _without_auth(spec: ServiceSpec) -> ServiceSpec:
+def without_auth(spec: ServiceSpec) -> ServiceSpec:
     return replace(spec, task=replace(spec.task, registry_auth="")) if spec.task.registry_auth else spec

@@ -1,0 +1,1 @@
+"""The commands about a stack's releases: its history, rollbacks and one-off commands."""

@@ -1,0 +1,54 @@
+"""Deploys a stack from a directory, for programs. Nothing is taken from this process's environment or terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from compose import deployment
+from compose.builds import Build
+from compose.errors import ComposeErrors
+from compose.load import load_project
+from compose.sources import Recorder
+from compose.start import DISK, Files
+from pyswarm.api import DeployResponse, Release
+from pyswarm.errors import Invalid
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+async def deploy_directory(
+    client: Client,
+    stack: str,
+    directory: Path,
+    files: Sequence[str],
+    release: Release,
+    build: Callable[[Sequence[Build]], Awaitable[None]],
+    *,
+    environ: Mapping[str, str] | None = None,
+    profiles: Sequence[str] = (),
+    disk: Files = DISK,
+    prune: bool = False,
+) -> DeployResponse:
+    """Load the Compose `files` below `directory`, validate them, `build` their images and deploy them as `release`.
+
+    Returns as soon as the managers have accepted the revision; `pyswarm.remote.releases.outcome` waits for the rest.
+    If this raises, nothing has changed and no revision was made. All project files are read through `disk`."""
+    check_name(stack)
+    recorder, environ = Recorder(disk), environ or {}
+    try:
+        paths = [directory / name for name in files]
+        project = load_project(paths, environ=environ, profiles=profiles, disk=recorder)
+        specs = deployment.specs_of(project, stack)
+    except ComposeErrors as errors:
+        raise Invalid(str(errors)) from None
+    release = replace(release, sources=recorder.sources(project, specs, environ, profiles=profiles))
+    request = replace(deployment.request_of(specs, prune=prune), release=release)
+    await deployment.check(client, request, specs.external_volumes)
+    await build(specs.builds)
+    answer = await client.deploy(request)
+    return replace(answer, warnings=(*map(str, specs.warnings), *answer.warnings))

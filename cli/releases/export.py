@@ -1,0 +1,114 @@
+"""`pyswarm stack export`: the files of a revision."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from cli.app import connected, warn
+from cli.commands.stack import stack_argument
+from cli.lazy import GoCommand
+from cli.releases.history import REVISION, history_of
+from pyswarm.api import StackSources
+from pyswarm.errors import Invalid, PermissionDenied
+from pyswarm.status.revisions import current
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+VARIABLES_FILE = "variables.sh"
+"""Where an export puts the variables that came from the deploying process."""
+
+
+@click.command(cls=GoCommand)
+@stack_argument
+@click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
+@click.option(
+    "-o",
+    "--output",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="DIR",
+    help="Write all files into this new or empty directory, instead of printing the Compose files.",
+)
+@click.option(
+    "--secrets", is_flag=True, help="With --output, write the values of secrets. Needs the admin role."
+)
+@connected
+async def export(client: Client, name: str, number: int | None, output: Path | None, secrets: bool) -> None:
+    """Print or save the files of a stack's revision, by default the current one."""
+    if secrets and output is None:
+        raise click.UsageError("--secrets needs --output")
+    revisions = await history_of(client, name)
+    found = await client.revision(
+        name, number or (current(revisions) or revisions[-1]).number, secrets=secrets
+    )
+    assert found.revision is not None
+    sources = found.content.sources
+    if sources is None and found.revision.has_sources:
+        raise PermissionDenied(
+            f"the files of stack {name} may hold passwords: they need the operator role for it"
+        )
+    if sources is None:
+        raise Invalid(f"revision {found.revision.number} of stack {name} was not deployed from files")
+    if output is None:
+        _print(sources)
+    else:
+        _save(name, sources, output, secrets)
+
+
+def _print(sources: StackSources) -> None:
+    data = {file.name: file.data for file in sources.files}
+    documents = [data.get(name, b"") for name in sources.compose_files]
+    if len(documents) > 1:
+        documents = [each.removeprefix(b"\xef\xbb\xbf").rstrip(b"\n") + b"\n" for each in documents]
+    click.echo(b"---\n".join(documents), nl=False)
+    if others := sorted(data.keys() - set(sources.compose_files)) + ["variables"] * bool(sources.variables):
+        warn(f"note: the revision also has {', '.join(others)}: use --output DIR to get everything")
+
+
+def _save(stack: str, sources: StackSources, output: Path, secrets: bool) -> None:
+    if output.exists() and any(output.iterdir()):
+        raise Invalid(f"{output} is not empty: export into a new directory")
+    files = {file.name: file.data for file in sources.files if file.kind != "unused"}
+    variables = "".join(
+        f"export {shlex.quote(f'{key}={value}')}\n" for key, value in sorted(sources.variables.items())
+    )
+    if variables:
+        files.setdefault(VARIABLES_FILE, variables.encode())
+    if outside := [name for name in (*files, sources.directory) if not _inside(output, name)]:
+        raise Invalid(f"the revision's file {outside[0]!r} would be written outside {output}")
+    output.mkdir(mode=0o700, parents=True, exist_ok=True)
+    (output / sources.directory).mkdir(parents=True, exist_ok=True)
+    for name, data in files.items():
+        (output / name).parent.mkdir(parents=True, exist_ok=True)
+        with open(output / name, "xb", opener=lambda path, flags: os.open(path, flags, 0o600)) as file:
+            file.write(data)
+        click.echo(output / name)
+    for file in sources.files:
+        if file.kind == "unused":
+            warn(f"warning: {file.name} was not kept: no secret or config in the cluster has its data")
+        elif file.kind == "secret" and not secrets:
+            warn(f"note: {file.name} holds a placeholder, with which this stack keeps the secret's value")
+    warn(f"To deploy these files, run in {output}:\n  {_command(stack, sources)}")
+
+
+def _inside(directory: Path, name: str) -> bool:
+    return (directory / name).resolve().is_relative_to(directory.resolve())
+
+
+def _command(stack: str, sources: StackSources) -> str:
+    words = ["pyswarm", "stack", "deploy"]
+    for flag, given in (
+        ("-c", sources.compose_files),
+        ("--env-file", sources.env_files),
+        ("--profile", sources.profiles),
+    ):
+        words += [word for each in given for word in (flag, each)]
+    if sources.compose_files and Path(sources.compose_files[0]).parent != Path(sources.directory):
+        words += ["--project-directory", sources.directory]
+    command = shlex.join([*words, stack])
+    return f"(. ./{VARIABLES_FILE} && {command})" if sources.variables else command

@@ -1,0 +1,157 @@
+"""`pyswarm stack history`, `diff` and `rollback`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.commands.stack import stack_argument, suggestion
+from cli.lazy import GoCommand
+from cli.output.table import Layout, formatted, row
+from cli.parsing.parameters import DURATION
+from pyswarm.api import DeployResponse, RevisionContent
+from pyswarm.docker import human
+from pyswarm.docker.gotemplate import Row
+from pyswarm.errors import NotFound
+from pyswarm.objects import StackRevision
+from pyswarm.status.revisions import current, description, short_commit
+from pyswarm.validation.stacks import action_line, check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+HISTORY = Layout(
+    columns=("Revision", "Deployed", "Status", "Author", "Commit", "Description", "Error"),
+    others=("Current", "DeployedAt", "State", "Trigger", "Images", "Output"),
+    quiet="Revision",
+)
+REVISION = click.IntRange(1, 2**63 - 1)
+_COLOURS = {"+": "green", "-": "red", "@": "cyan"}
+
+
+async def history_of(client: Client, name: str) -> Sequence[StackRevision]:
+    """Return the stack's revisions, oldest first. Raises NotFound if it has none."""
+    check_name(name)
+    if revisions := await client.revisions(name):
+        return revisions
+    raise NotFound(f"no such stack: {name}{await suggestion(client, name)}")
+
+
+@click.command(cls=GoCommand)
+@stack_argument
+@format_option
+@click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
+@quiet_option("Only display revision numbers.")
+@read_only
+async def history(client: Client, name: str, format: str, no_trunc: bool, quiet: bool) -> None:
+    """List the revisions of a stack, newest first."""
+    revisions = await history_of(client, name)
+    full = no_trunc or format in ("json", "yaml")
+    rows = [_row(each, each == current(revisions), full) for each in reversed(revisions)]
+    click.echo(formatted(rows, HISTORY, format, quiet), nl=False)
+
+
+def _row(revision: StackRevision, is_current: bool, full: bool) -> Row:
+    def cut(text: str, width: int) -> str:
+        return text if full else human.ellipsis(" ".join(text.split()), width)
+
+    return row(
+        Revision=str(revision.number),
+        Current=is_current,
+        Deployed=human.ago(revision.started_at, current_app().now()),
+        DeployedAt=datetime.fromtimestamp(revision.started_at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        State=revision.state,
+        Status=revision.state + (" (current)" if is_current else ""),
+        Author=revision.author,
+        Trigger=revision.trigger,
+        Commit=revision.commit if full else short_commit(revision),
+        Description=cut(description(revision), 40),
+        Error=cut(str(revision.reason or ""), 60),
+        Images=", ".join(revision.images),
+        Output=revision.output,
+    )
+
+
+@click.command(cls=GoCommand)
+@stack_argument
+@click.argument("first", metavar="[A]", type=REVISION, required=False)
+@click.argument("second", metavar="[B]", type=REVISION, required=False)
+@click.option("--exit-code", is_flag=True, help="Exit with 3 if there are differences.")
+@connected
+async def diff(client: Client, name: str, first: int | None, second: int | None, exit_code: bool) -> None:
+    """Show what changed between two revisions of a stack.
+
+    Without revisions, show what the newest revision changed. With only A, compare A with the current revision.
+    """
+    revisions = await history_of(client, name)
+    if first is None:
+        second = revisions[-1].number
+        before = current(revisions[:-1])
+        first = before.number if before is not None else 0
+    elif second is None:
+        second = (current(revisions) or revisions[-1]).number
+    old = (await client.revision(name, first)).content if first else RevisionContent()
+    new = (await client.revision(name, second)).content
+    labels = f"revision {first}" if first else "nothing", f"revision {second}"
+    warn(f"Comparing {labels[0]} with {labels[1]}")
+    if _show_changes(name, old, new, labels) and exit_code:
+        click.get_current_context().exit(3)
+
+
+def _show_changes(stack: str, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]) -> bool:
+    """Print the changes to the files and then to the specs, and return whether there are any."""
+    from compose.plan import plan_stack, render_text
+    from compose.revisions import file_diffs, plan_inputs
+
+    diffs = file_diffs(old, new, labels)
+    for lines in diffs.values():
+        for line in lines:
+            text = "".join(each if each.isprintable() or each == "\t" else repr(each)[1:-1] for each in line)
+            click.secho(text, fg=_COLOURS.get(line[:1]))
+        click.echo()
+    plan = plan_stack(*plan_inputs(stack, old, new))
+    click.echo(render_text(plan), nl=False)
+    return bool(diffs) or not plan.empty
+
+
+@click.command(cls=GoCommand)
+@stack_argument
+@click.argument("number", metavar="[REVISION]", type=REVISION, required=False)
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
+@click.option("--dry-run", is_flag=True, help="Show the plan without changing anything.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress the plan and progress output.")
+@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@connected
+async def rollback(client: Client, name: str, number: int | None, dry_run: bool, **options: Any) -> None:
+    """Return a whole stack to an earlier revision, by default the last one that worked.
+
+    Services, configs and secrets are restored in one transaction. Volumes and their data are not touched.
+    """
+    from cli.releases import rollout
+    from compose.revisions import restored
+
+    await history_of(client, name)
+    target = _made(await client.rollback_stack(name, number or 0, dry_run=True)).restores
+    if dry_run or not options["quiet"]:
+        warn(f"Rolling {name} back to revision {target}")
+        running = (await client.revision(name)).content
+        wanted = restored(running, (await client.revision(name, target)).content)
+        _show_changes(name, running, wanted, ("running", f"revision {target}"))
+    if dry_run:
+        return
+    answer = await client.rollback_stack(name, target)
+    for text in answer.warnings:
+        warn(f"warning: {text}")
+    for line in filter(None, map(action_line, answer.actions)):
+        click.echo(line)
+    if not options["detach"]:
+        await rollout.follow(client, _made(answer), options)
+
+
+def _made(answer: DeployResponse) -> StackRevision:
+    assert answer.stack_revision is not None, "every rollback makes a revision"
+    return answer.stack_revision

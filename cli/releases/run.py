@@ -1,0 +1,176 @@
+"""`pyswarm stack run`: a one-off command with a service's settings, or a scheduled job's next run."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections import Counter
+from collections.abc import Mapping
+from contextlib import AsyncExitStack, suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import connected, current_app, warn
+from cli.commands.stack import stack_argument, suggestion
+from cli.compose.run import Foreground, has_input, terminals
+from cli.compose.state import exit_code
+from cli.lazy import GoCommand
+from cli.parsing import values
+from pyswarm.api import LogsRequest
+from pyswarm.clock import RandomIds
+from pyswarm.concurrency import run_concurrently
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import Invalid, NotFound, PyswarmError
+from pyswarm.objects import Service, Task
+from pyswarm.one_off import one_off
+from pyswarm.specs import STACK_LABEL, ServiceSpec, with_container
+from pyswarm.status.convergence.deadline import ProgressDeadline
+from pyswarm.status.convergence.progress import Progress, assess
+from pyswarm.status.convergence.wait import NotConverged, reason_of
+from pyswarm.status.revisions import recorded_stack
+from pyswarm.status.tasks import of_service
+from pyswarm.status.up_to_date import Known
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+@click.command(cls=GoCommand)
+@click.option("--entrypoint", help="Override the entrypoint of the image.")
+@click.option("-e", "--env", multiple=True, help="Set environment variables.")
+@click.option("-T", "--no-tty", is_flag=True, help="Do not allocate a terminal.")
+@click.option("-u", "--user", default="", help="Run the command as this user.")
+@click.option("-w", "--workdir", default="", help="Working directory inside the container.")
+@stack_argument
+@click.argument("service", metavar="SERVICE")
+@click.argument("command", nargs=-1, type=click.UNPROCESSED, metavar="[-- COMMAND [ARGS]...]")
+@connected
+async def run(client: Client, name: str, service: str, command: tuple[str, ...], **options: Any) -> None:
+    """Run a command once with a service's image, environment, secrets, networks and volumes.
+
+    The exit code is the command's. Without a command or options, a scheduled job starts its next run now.
+    """
+    found = await _find(client, name, service)
+    if found.spec.cron is not None and not command and not any(options.values()):
+        code = await _run_job(client, found)
+    else:
+        tty = not options["no_tty"] and terminals()
+        stdin = tty or has_input()
+        spec = one_off(found.spec, f"run-{RandomIds().new_id()[:10]}", command)
+        spec = with_container(
+            _overridden(spec, command, options), tty=tty, open_stdin=stdin, attach_first=True
+        )
+        job = await client.create(spec, resolve_image="never")
+        assert isinstance(job, Service), "the manager returns the service that it created"
+        code = await Foreground(client, job, _Watcher(client, job), tty, stdin).run(remove=True)
+    click.get_current_context().exit(code)
+
+
+async def _find(client: Client, stack: str, name: str) -> Service:
+    """Return the stack's service with this name, which may be given with or without the stack's prefix."""
+    check_name(stack)
+    found = await client.services([("label", f"{STACK_LABEL}={stack}")])
+    services = {each.spec.name: each for each in found if recorded_stack(each.spec)}
+    if not services:
+        raise NotFound(f"no such stack: {stack}{await suggestion(client, stack)}")
+    if service := services.get(f"{stack}_{name}") or services.get(name):
+        return service
+    names = [each.removeprefix(f"{stack}_") for each in services]
+    raise NotFound(
+        f"stack {stack} has no service {name}{did_you_mean(name, names)}: it has {', '.join(names)}"
+    )
+
+
+def _overridden(spec: ServiceSpec, command: tuple[str, ...], options: Mapping[str, Any]) -> ServiceSpec:
+    """Apply the options. As in Docker, a new entrypoint also drops the service's command."""
+    container = spec.task.container
+    if options["entrypoint"] is not None:
+        try:
+            spec = with_container(spec, command=tuple(shlex.split(options["entrypoint"])), args=command)
+        except ValueError as error:
+            raise Invalid(f"--entrypoint {options['entrypoint']!r}: {error}") from None
+    env = values.environment(options["env"], (), os.environ)
+    names = {entry.partition("=")[0] for entry in env}
+    kept = (entry for entry in container.env if entry.partition("=")[0] not in names)
+    return with_container(
+        spec,
+        env=(*kept, *env),
+        user=options["user"] or container.user,
+        dir=options["workdir"] or container.dir,
+    )
+
+
+class _Watcher:
+    """Follows one run of a job, and gives up on a task that no node takes by the same rules as a deploy."""
+
+    def __init__(self, client: Client, job: Service) -> None:
+        self._client = client
+        self._job = replace(job, spec=replace(job.spec, cron=None))
+        self._deadline = ProgressDeadline(current_app().now())
+        self._warned = False
+
+    async def progress(self) -> tuple[Progress, list[Task]]:
+        """Return how far the run is, and its tasks. Raises NotConverged if it cannot start."""
+        await self._client.get(Service, self._job.id)  # raises NotFound if it was removed meanwhile
+        tasks = of_service(self._job, await self._client.tasks([("service", self._job.id)]))
+        now, nodes = current_app().now(), {node.id: node for node in await self._client.nodes()}
+        found = assess(self._job, tasks, now, Known(nodes))
+        reasons = "".join(f"\n  {reason_of(lag)}" for lag in found.lagging)
+        if not self._warned and any(lag.needs == "place" for lag in found.lagging):
+            self._warned = True
+            warn(f"Waiting for a node:{reasons}")
+        if self._deadline.over([found], [self._job], now):
+            raise NotConverged(f"{found.name} did not complete:{reasons}")
+        return found, tasks
+
+    async def task(self) -> Task | None:
+        """See `cli.compose.run.OneOffWatcher`."""
+        _, tasks = await self.progress()
+        return next(iter(tasks), None)
+
+    async def wait_for_change(self) -> None:
+        await self._client.wait_for_change(("label", f"{STACK_LABEL}={self._job.spec.labels[STACK_LABEL]}"))
+
+
+async def _run_job(client: Client, job: Service) -> int:
+    """Start a scheduled job's next run, print its output, and return the exit code of its failed task or else 0."""
+    job = await client.amend(job, lambda spec: spec, force=True)
+    warn(f"Started a run of {job.spec.name}")
+    watcher, printer = _Watcher(client, job), _Printer(client)
+    async with AsyncExitStack() as following:
+        followed: set[str] = set()
+        while True:
+            found, tasks = await watcher.progress()
+            if found.verdict != "going":
+                break
+            for id in {task.id for task in tasks if task.status.started_at} - followed:
+                followed.add(id)
+                await following.enter_async_context(run_concurrently(printer.print(id, follow=True)))
+            await watcher.wait_for_change()
+    for task in tasks:
+        await printer.print(task.id, follow=False)
+    if found.verdict == "stable":
+        return 0
+    warn(f"The run failed: {found.why}")
+    return next((exit_code(task) for task in tasks if task.id == found.failing_task), 1) or 1
+
+
+class _Printer:
+    """Prints each line of the tasks' logs once, however often they are read."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._printed: Counter[tuple[str, str]] = Counter()
+
+    async def print(self, task: str, *, follow: bool) -> None:
+        seen: Counter[tuple[str, str]] = Counter()
+        with suppress(PyswarmError):  # the exit code matters more than a log that its node cannot deliver
+            async for message in self._client.logs(LogsRequest(tasks=(task,), follow=follow)):
+                key = task, message.stream
+                seen[key] += not message.warning
+                if seen[key] > self._printed[key]:
+                    self._printed[key] = seen[key]
+                    click.echo(message.data, nl=False, err=message.stream == "stderr")

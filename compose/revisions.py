@@ -1,0 +1,120 @@
+"""Compares two revisions of a stack: their specs as a plan, and their files as unified diffs. Pure."""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import TypeVar
+
+from compose.convert import StackSpecs
+from compose.plan import Key, StackState, Version, Versions
+from pyswarm.api import RevisionContent
+from pyswarm.objects import Config, Network, Secret, Service, Volume
+from pyswarm.specs import (
+    STACK_LABEL,
+    VERSION_OF_LABEL,
+    ConfigSpec,
+    FileReference,
+    SecretSpec,
+    ServiceSpec,
+    with_container,
+)
+
+MAX_DIFF_LINES = 5_000
+"""Longer files are not compared line by line, because that can take quadratic time."""
+VARIABLES = "(variables)"
+"""The name under which the variables of the deploying process are compared."""
+
+_Spec = TypeVar("_Spec", SecretSpec, ConfigSpec)
+
+
+def plan_inputs(
+    stack: str, old: RevisionContent, new: RevisionContent
+) -> tuple[StackSpecs, StackState, bool, Versions]:
+    """Return the arguments with which `plan_stack` plans the change from `old` to `new`."""
+    secrets, configs = (s for s in new.secrets if _own(stack, s)), (c for c in new.configs if _own(stack, c))
+    versions: dict[Key, Version] = {}
+    for each in (*new.secrets, *new.configs):
+        kind = "secret" if isinstance(each, Secret) else "config"
+        versions[kind, _declared_name(each.spec)] = Version(name=each.spec.name, id=each.id)
+    desired = StackSpecs(
+        stack=stack,
+        services=tuple(_with_declared_names(spec, new) for spec in new.services),
+        networks=new.networks,
+        volumes=new.volumes,
+        secrets=tuple(_declared(each.spec) for each in secrets),
+        configs=tuple(_declared(each.spec) for each in configs),
+    )
+    state = StackState(
+        services=tuple(Service(id=spec.name, spec=spec) for spec in old.services),
+        networks=tuple(Network(id=spec.name, spec=spec) for spec in old.networks),
+        volumes=tuple(Volume(id=spec.name, spec=spec) for spec in old.volumes),
+        secrets=old.secrets,
+        configs=old.configs,
+    )
+    return desired, state, True, versions
+
+
+def restored(running: RevisionContent, target: RevisionContent) -> RevisionContent:
+    """Return what a rollback to `target` would leave: its content, except that existing volumes stay as they are."""
+    volumes = {spec.name: spec for spec in (*target.volumes, *running.volumes)}
+    return replace(target, volumes=tuple(volumes[name] for name in sorted(volumes)))
+
+
+def _own(stack: str, obj: Secret | Config) -> bool:
+    return obj.spec.labels.get(STACK_LABEL) == stack
+
+
+def _declared_name(spec: SecretSpec | ConfigSpec) -> str:
+    return spec.labels.get(VERSION_OF_LABEL, spec.name)
+
+
+def _declared(spec: _Spec) -> _Spec:
+    """Return a version's spec as the Compose file declared it."""
+    labels = {key: value for key, value in spec.labels.items() if key != VERSION_OF_LABEL}
+    return replace(spec, name=_declared_name(spec), labels=labels)
+
+
+def _with_declared_names(spec: ServiceSpec, content: RevisionContent) -> ServiceSpec:
+    names = {each.id: _declared_name(each.spec) for each in (*content.secrets, *content.configs)}
+
+    def declared(files: Iterable[FileReference]) -> tuple[FileReference, ...]:
+        return tuple(replace(each, source_name=names.get(each.source_id, each.source_name)) for each in files)
+
+    container = spec.task.container
+    return with_container(spec, secrets=declared(container.secrets), configs=declared(container.configs))
+
+
+def file_diffs(old: RevisionContent, new: RevisionContent, labels: tuple[str, str]) -> dict[str, list[str]]:
+    """Return the lines of a unified diff for each file that differs. Unless both revisions come with their files, only
+    their configs are compared. The values of secrets never are."""
+    with_files = old.sources is not None and new.sources is not None
+    before, after = _texts(old, with_files), _texts(new, with_files)
+    return {
+        name: _unified(
+            before.get(name, b""), after.get(name, b""), f"{name} ({labels[0]})", f"{name} ({labels[1]})"
+        )
+        for name in sorted(before.keys() | after.keys())
+        if before.get(name, b"") != after.get(name, b"")
+    }
+
+
+def _texts(content: RevisionContent, with_files: bool) -> Mapping[str, bytes]:
+    sources = content.sources
+    if sources is None or not with_files:
+        return {_declared_name(each.spec): each.spec.data for each in content.configs}
+    variables = "".join(f"{key}={value}\n" for key, value in sorted(sources.variables.items()))
+    files = {each.name: each.data for each in sources.files if each.kind in ("file", "config")}
+    return {**files, VARIABLES: variables.encode()}
+
+
+def _unified(old: bytes, new: bytes, old_name: str, new_name: str) -> list[str]:
+    header = [f"--- {old_name}", f"+++ {new_name}"]
+    if b"\0" in old or b"\0" in new:
+        return [*header, "The binary contents differ"]
+    before, after = (data.decode(errors="replace").splitlines() for data in (old, new))
+    if max(len(before), len(after)) > MAX_DIFF_LINES:
+        return [*header, f"The contents differ, and have more than {MAX_DIFF_LINES} lines"]
+    lines = list(difflib.unified_diff(before, after, old_name, new_name, lineterm=""))
+    return lines or [*header, "Only the line endings or the encoding differ"]

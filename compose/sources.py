@@ -1,0 +1,133 @@
+"""Records the files and variables from which a project is loaded, so that a revision can keep them."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Literal
+
+from compose.convert import StackSpecs, scoped_name
+from compose.project import Project
+from compose.start import DISK, Files
+from compose.tree import below, mapping
+from pyswarm.api import SourceFile, StackSources
+
+PayloadKind = Literal["config", "secret", "unused"]
+STDIN = "stdin.yml"
+"""The name under which a Compose file from standard input is kept."""
+_REFERENCE = re.compile(rb"\$\{?([A-Za-z_][A-Za-z0-9_]*)")
+
+
+class Recorder:
+    """A `Files` that remembers what was read from it."""
+
+    def __init__(self, disk: Files = DISK) -> None:
+        self._disk = disk
+        self._files: dict[str, bytes] = {}
+        self._reads: Counter[str] = Counter()
+        self._stdin = b""
+
+    def read(self, path: str, most: int) -> bytes:
+        data = self._files[_normal(path)] = self._disk.read(path, most)
+        self._reads[_normal(path)] += 1
+        return data
+
+    def has(self, path: str) -> bool:
+        return self._disk.has(path)
+
+    def is_file(self, path: str) -> bool:
+        return self._disk.is_file(path)
+
+    def stdin(self, text: str) -> str:
+        """Remember the Compose file that was given on standard input, and return it."""
+        self._stdin = text.encode(errors="surrogateescape")
+        return text
+
+    def sources(
+        self,
+        project: Project,
+        specs: StackSpecs,
+        environ: Mapping[str, str],
+        env_files: Sequence[str] = (),
+        profiles: Sequence[str] = (),
+    ) -> StackSources:
+        """Return what the project was loaded from. The other arguments are those that it was loaded with."""
+        stdin = _normal(f"{project.directory}/{STDIN}")
+        files = {**self._files, **({stdin: self._stdin} if "-" in project.given_files else {})}
+        root = os.path.commonpath([_normal(project.directory), *(Path(path).parent for path in files)])
+        payloads = self._payloads(project, specs)
+
+        def name(path: str) -> str:
+            return _text(os.path.relpath(stdin if path == "-" else _normal(path), root))
+
+        def kept(path: str) -> SourceFile:
+            kind, source = payloads.get(path, ("file", ""))
+            return SourceFile(
+                name=name(path), kind=kind, source=source, data=b"" if path in payloads else files[path]
+            )
+
+        plain = [data for path, data in files.items() if path not in payloads]
+        return StackSources(
+            root=_text(root),
+            directory=name(project.directory),
+            compose_files=tuple(map(name, project.given_files)),
+            env_files=tuple(name(path) for path in env_files if _normal(path) in files),
+            profiles=tuple(profiles),
+            variables={key: _text(environ[key]) for key in sorted(_used(project, specs, plain, environ))},
+            files=tuple(map(kept, sorted(files))),
+        )
+
+    def _payloads(self, project: Project, specs: StackSpecs) -> dict[str, tuple[PayloadKind, str]]:
+        """Return the kind and name of the object that each secret or config file is the data of. A file that is also
+        read for another purpose, such as an `env_file`, is not among them."""
+        found: dict[str, tuple[PayloadKind, str]] = {}
+        uses: Counter[str] = Counter()
+        for kind, declared, deployed in (
+            ("config", project.configs, specs.configs),
+            ("secret", project.secrets, specs.secrets),
+        ):
+            names = {spec.name for spec in deployed}
+            for key, each in declared.items():
+                if not each.file:
+                    continue
+                path, name = _normal(each.file), _deployed_name(project, specs, key, each.name)
+                uses[path] += 1
+                if name in names:
+                    found[path] = ("secret" if kind == "secret" else "config", name)
+                else:
+                    found.setdefault(path, ("unused", ""))
+        return {path: each for path, each in found.items() if self._reads[path] == uses[path]}
+
+
+def _deployed_name(project: Project, specs: StackSpecs, key: str, name: str) -> str:
+    return scoped_name(project.name, specs.stack, key, name)
+
+
+def _used(
+    project: Project, specs: StackSpecs, files: Iterable[bytes], environ: Mapping[str, str]
+) -> set[str]:
+    """Return the names in `environ` that the project depends on. No others are kept: they may be anyone's secrets."""
+    names = {"COMPOSE_PROFILES", *(variable.name for variable in project.variables)}
+    for data in files:
+        names.update(name.decode() for name in _REFERENCE.findall(data))
+        names.update(("HOME",) if b"~/" in data else ())
+    for service in mapping(project.tree.get("services")).values():
+        for passed in (below(service, "environment"), below(service, "build", "args")):
+            names.update(key for key, value in mapping(passed).items() if environ.get(key) == value.text())
+    deployed = {spec.name for spec in (*specs.secrets, *specs.configs)}
+    for key, each in (*project.secrets.items(), *project.configs.items()):
+        if _deployed_name(project, specs, key, each.name) in deployed:
+            names.add(each.environment)
+    return names & environ.keys()
+
+
+def _normal(path: str) -> str:
+    return os.path.normpath(Path(path).absolute())
+
+
+def _text(text: str) -> str:
+    """Replace the bytes of a path or variable that are not UTF-8, which a message cannot carry."""
+    return text.encode(errors="surrogateescape").decode(errors="replace")

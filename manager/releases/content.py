@@ -1,0 +1,124 @@
+"""A revision's content: a snapshot of a stack, and its stored form. Pure.
+
+Content is stored compressed and encrypted, and is decoded only on demand, so a long history costs the leader little
+memory. It refers to secrets and configs by id instead of copying their data."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from manager.control.stacks import Builder
+from manager.state import View
+from pyswarm.api import DeployAction, DeployRequest, RevisionContent, SourceFile, StackSources
+from pyswarm.errors import Invalid
+from pyswarm.objects import SLOT_OF_LABEL, Config, Meta, Network, Secret, Service
+from pyswarm.specs import STACK_LABEL, ServiceSpec, domain_secrets
+from pyswarm.status.revisions import recorded_stack
+from pyswarm.transport.wire import from_bytes, to_bytes
+
+MAX_SOURCES = 1 << 20
+"""The most bytes of Compose files, environment files and variables that a revision keeps."""
+
+_File = TypeVar("_File", Secret, Config)
+
+
+def services_of(view: View, stack: str) -> list[Service]:
+    """Return the services that the stack's revisions record, sorted by name."""
+    found = (s for s in view.services() if recorded_stack(s.spec) == stack and not s.pending_delete)
+    return sorted(found, key=lambda service: service.spec.name)
+
+
+def snapshot(view: View, stack: str) -> RevisionContent:
+    """Return what the stack consists of now."""
+    services = [service.spec for service in services_of(view, stack)]
+    containers = [spec.task.container for spec in services]
+    routed = (view.by_name(Secret, name) for spec in services for name in domain_secrets(spec))
+    secrets = [*(each.source_id for c in containers for each in c.secrets), *(s.id for s in routed if s)]
+    networks = (each.spec for each in view.networks() if not each.pending_delete)
+    volumes = (each.spec for each in view.volumes() if SLOT_OF_LABEL not in each.spec.labels)
+    return RevisionContent(
+        services=tuple(_with_network_names(view, spec) for spec in services),
+        networks=tuple(
+            sorted((n for n in networks if n.labels.get(STACK_LABEL) == stack), key=lambda n: n.name)
+        ),
+        volumes=tuple(
+            sorted((v for v in volumes if v.labels.get(STACK_LABEL) == stack), key=lambda v: v.name)
+        ),
+        secrets=_without_data(view, Secret, secrets),
+        configs=_without_data(view, Config, (each.source_id for c in containers for each in c.configs)),
+    )
+
+
+def _with_network_names(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Refer to networks by name, because a network that is removed and restored gets a new id."""
+    found = ((each, view.get(Network, each.target)) for each in spec.task.networks)
+    networks = tuple(replace(each, target=network.spec.name) if network else each for each, network in found)
+    return replace(spec, task=replace(spec.task, networks=networks))
+
+
+def _without_data(view: View, cls: type[_File], ids: Iterable[str]) -> tuple[_File, ...]:
+    found = sorted(filter(None, (view.get(cls, id) for id in set(ids))), key=lambda each: each.spec.name)
+    return tuple(replace(each, meta=Meta(), spec=replace(each.spec, data=b"")) for each in found)
+
+
+def essence(spec: ServiceSpec) -> ServiceSpec:
+    """Return the spec without what scaling, stopping and restarting change. Those operations make no revision."""
+    task = replace(spec.task, force_update=0)
+    return replace(spec, task=task, mode=replace(spec.mode, replicas=0), stopped=False)
+
+
+def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> StackSources | None:
+    """Return the request's sources, with each secret or config file referring to the version that the deploy chose."""
+    sources = request.release.sources
+    if sources is None:
+        return None
+    ids: dict[tuple[str, str], str] = {}
+    for kind, specs in (("secret", request.secrets), ("config", request.configs)):
+        chosen = (each.id for each in actions if each.kind == kind and each.action != "remove")
+        ids |= {(kind, spec.name): id for spec, id in zip(specs, chosen, strict=True)}
+
+    def stored(file: SourceFile) -> SourceFile:
+        if file.kind == "file":
+            return replace(file, source="")
+        id = ids.get((file.kind, file.source), "")
+        return SourceFile(name=file.name, kind=file.kind if id else "unused", source=id)
+
+    return replace(sources, files=tuple(map(stored, sources.files)))
+
+
+def check_names(sources: StackSources) -> None:
+    """Raise Invalid for a file name that an export would write outside its directory."""
+    for file in sources.files:
+        if "\0" in file.name or {"", ".", ".."} & set(file.name.split("/")):
+            raise Invalid(
+                f"{file.name!r} is not a valid name for a stack's file: use a relative path without `..`"
+            )
+
+
+def size_of(sources: StackSources) -> int:
+    return len(to_bytes(sources))
+
+
+def file_ids(content: RevisionContent) -> tuple[str, ...]:
+    """Return the ids of the secrets and configs that the content refers to."""
+    files = content.sources.files if content.sources is not None else ()
+    ids = {each.id for each in (*content.secrets, *content.configs)} | {each.source for each in files}
+    return tuple(sorted(ids - {""}))
+
+
+def images(content: RevisionContent) -> tuple[str, ...]:
+    """Return the images that the services run or mount."""
+    containers = [spec.task.container for spec in content.services]
+    mounted = {mount.source for each in containers for mount in each.mounts if mount.type == "image"}
+    return tuple(sorted(mounted | {each.image for each in containers}))
+
+
+def pack(builder: Builder, content: RevisionContent) -> bytes:
+    return builder.seal(zlib.compress(to_bytes(content)))
+
+
+def unpack(builder: Builder, data: bytes) -> RevisionContent:
+    return from_bytes(RevisionContent, zlib.decompress(builder.unseal(data)))

@@ -1,0 +1,320 @@
+"""The steps of a revision's life: a deploy or rollback starts it, and its outcome ends it. Each is one mutation."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import replace
+
+from manager.control.auth.rbac import Access
+from manager.control.desired import StillThere, with_login
+from manager.control.stacks import Builder, remove_unused_networks
+from manager.planner import Transaction
+from manager.releases import content as contents
+from manager.releases import history, pre_deploy
+from manager.releases.outcome import Outcome
+from manager.state import View
+from pyswarm.api import KEPT_SECRET, DeployAction, DeployRequest, DeployResponse, RevisionContent
+from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
+from pyswarm.objects import Config, Network, Reason, Secret, Service, StackRevision, Volume
+from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, SecretSpec, ServiceSpec
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+from pyswarm.status.revisions import recorded_stack, rollback_target
+
+MAX_MESSAGE = 200
+"""The most characters of a revision's commit and message."""
+
+
+def find(view: View, stack: str, number: int) -> StackRevision:
+    """Return a revision by its number. Raises NotFound."""
+    revisions = view.revisions(stack)
+    if not revisions:
+        raise NotFound(f"no such stack: {stack}")
+    for revision in revisions:
+        if revision.number == number:
+            return revision
+    kept = ", ".join(str(each.number) for each in revisions)
+    raise NotFound(f"stack {stack} has no revision {number}: its history has {kept}")
+
+
+# ---------------------------------------------------------------------------------------------- deploy
+
+
+def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
+    """Deploy a stack and record its revision. If `pre_deploy` commands are due, the whole deploy is validated and
+    authorized now, but its services change only when the commands have succeeded."""
+    stack, release = request.stack, request.release
+    names = tuple(spec.name for spec in request.services if recorded_stack(spec) == stack)
+    request = replace(request, secrets=tuple(_with_kept_value(tx.view, builder, s) for s in request.secrets))
+    if not names and not (request.prune and tx.view.revisions(stack)):
+        return builder.deploy(tx, request)
+    _refuse_during_pre_deploy(tx.view, stack)
+    if release.sources is not None:
+        contents.check_names(release.sources)
+    if not request.dry_run and not tx.view.revisions(stack):
+        history.adopt(tx, builder, stack)
+    mark = len(tx.changes)
+    response = builder.deploy(tx, request)
+    if request.dry_run:
+        return response
+    content, response = _deployed(tx.view, request, response)
+    if (same := _repeated(tx.view, builder, request, response, content)) is not None:
+        return replace(response, stack_revision=_summary(same))
+    revision = StackRevision(
+        id="",
+        stack=stack,
+        author=access.name,
+        author_id=access.user_id,
+        trigger=release.trigger,
+        commit=_one_line(release.commit),
+        message=_one_line(release.message),
+        atomic=release.atomic,
+        timeout=max(0.0, release.timeout),
+        services=names,
+        changed=_changed(response),
+        pre_deploy=pre_deploy.due(tx.changes[mark:], content.services),
+    )
+    if revision.pre_deploy:
+        access.judge(tx.view, tx.changes[mark:])
+        _keep_only_new_resources(tx, mark)
+        revision = history.record(tx, builder, replace(revision, state="pre_deploy"), content)
+        revision = pre_deploy.start(tx, revision, content.services)
+        tx.put(revision)
+    else:
+        revision = history.record(tx, builder, replace(revision, applied_at=tx.now), content)
+    return replace(response, stack_revision=_summary(revision))
+
+
+def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
+    """Replace the placeholder that an export writes for a secret's value with that value. It works only for the secret
+    that it was written for, so it cannot be used to copy another."""
+    if not spec.data.startswith(KEPT_SECRET):
+        return spec
+    kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
+    labels = kept.spec.labels if kept is not None else dict[str, str]()
+    if (
+        kept is None
+        or labels.get(VERSION_OF_LABEL, kept.spec.name) != spec.name
+        or labels.get(STACK_LABEL) != spec.labels.get(STACK_LABEL)
+    ):
+        raise Invalid(
+            f"secret {spec.name}: its file holds the placeholder that `stack export` writes, and this stack has no "
+            "such secret: put the secret's value in the file"
+        )
+    return replace(spec, data=builder.content(kept))
+
+
+def _refuse_during_pre_deploy(view: View, stack: str) -> None:
+    for revision in view.revisions(stack):
+        if revision.state == "pre_deploy" and (job := view.get(Service, revision.job)) is not None:
+            raise Conflict(
+                f"stack {stack}: the pre_deploy command of revision {revision.number} is still running: wait for it, "
+                f"or cancel that revision with `pyswarm service rm {job.spec.name}`"
+            )
+        if revision.state == "pre_deploy":
+            raise Conflict(f"stack {stack}: revision {revision.number} is being cancelled: try again")
+
+
+def _deployed(
+    view: View, request: DeployRequest, response: DeployResponse
+) -> tuple[RevisionContent, DeployResponse]:
+    """Return the content of the staged deploy, and its response with a warning if its files are too large to keep."""
+    content, sources = (
+        contents.snapshot(view, request.stack),
+        contents.stored_sources(request, response.actions),
+    )
+    if sources is None or contents.size_of(sources) <= contents.MAX_SOURCES:
+        return replace(content, sources=sources), response
+    warning = (
+        f"the stack's Compose and environment files exceed {contents.MAX_SOURCES >> 20} MiB, so its history does not "
+        "keep them; rollbacks are not affected"
+    )
+    return content, replace(response, warnings=(*response.warnings, warning))
+
+
+def _repeated(
+    view: View, builder: Builder, request: DeployRequest, response: DeployResponse, content: RevisionContent
+) -> StackRevision | None:
+    """Return the newest revision if the deploy only repeats it, so that running a pipeline again fills no history."""
+    revisions, release = view.revisions(request.stack), request.release
+    if not revisions or any(each.action != "unchanged" for each in response.actions):
+        return None
+    last = revisions[-1]
+    if last.state != "succeeded" and (last.state, last.atomic, last.timeout) != (
+        "deploying",
+        release.atomic,
+        release.timeout,
+    ):
+        return None
+    if release.commit and _one_line(release.commit) != last.commit:
+        return None
+    recorded = contents.unpack(builder, last.content).sources
+    if content.sources is None or recorded is None:
+        return last if content.sources is None else None
+    return last if replace(recorded, root=content.sources.root) == content.sources else None
+
+
+def _keep_only_new_resources(tx: Transaction, mark: int) -> None:
+    """Undo the deploy that was staged after `mark`, except for the networks, volumes, secrets and configs that it
+    created. The `pre_deploy` commands need those, and they affect no running task."""
+    new = [change.obj for change in tx.changes[mark:] if change.before is None]
+    tx.undo(mark)
+    for obj in new:
+        if isinstance(obj, (Network, Volume, Secret, Config)):
+            tx.put(obj)
+
+
+def _changed(response: DeployResponse) -> tuple[str, ...]:
+    return tuple(sorted(a.name for a in response.actions if a.kind == "service" and a.action != "unchanged"))
+
+
+def _one_line(text: str) -> str:
+    return "".join(filter(str.isprintable, text.partition("\n")[0]))[:MAX_MESSAGE]
+
+
+def _summary(revision: StackRevision) -> StackRevision:
+    return replace(revision, content=b"", output="")
+
+
+# ---------------------------------------------------------------------------------------------- rollback
+
+
+def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access: Access) -> DeployResponse:
+    """Restore a revision (for 0, the last one that worked) as a new revision."""
+    _refuse_during_pre_deploy(tx.view, stack)
+    target = find(tx.view, stack, number) if number else _last_that_worked(tx.view, stack)
+    if not target.applied_at:
+        raise Invalid(
+            f"stack {stack}: revision {target.number} never ran, because its pre_deploy command failed: deploy its "
+            "files again, or choose another revision"
+        )
+    content = contents.unpack(builder, target.content)
+    _refuse_removed_files(tx.view, target, content)
+    kept = {spec.name for spec in content.services}
+    surplus = {each.spec.name for each in contents.services_of(tx.view, stack)} - kept
+    missing = tuple(spec for spec in content.volumes if tx.view.by_name(Volume, spec.name) is None)
+    services = tuple(_with_current_login(tx.view, spec) for spec in content.services)
+    response = _apply(tx, builder, stack, replace(content, services=services, volumes=missing), surplus)
+    revision = StackRevision(
+        id="",
+        stack=stack,
+        author=access.name,
+        author_id=access.user_id,
+        trigger="rollback",
+        commit=target.commit,
+        restores=target.number,
+        services=tuple(sorted(kept)),
+        changed=_changed(response),
+        applied_at=tx.now,
+    )
+    restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
+    return replace(response, stack_revision=_summary(history.record(tx, builder, revision, restored)))
+
+
+def _last_that_worked(view: View, stack: str) -> StackRevision:
+    revisions = view.revisions(stack)
+    if not revisions:
+        raise NotFound(f"no such stack: {stack}")
+    target = rollback_target(revisions)
+    if target is None:
+        raise Invalid(
+            f"stack {stack} has no earlier revision that worked: see `pyswarm stack history {stack}`"
+        )
+    return target
+
+
+def _refuse_removed_files(view: View, target: StackRevision, content: RevisionContent) -> None:
+    """Raise Invalid if a user has removed a secret or config of the revision. An external one may have been created
+    again under its name, which is how its value is changed."""
+    problems = [
+        f"{type(each).__name__.lower()} {each.spec.name}"
+        for each in (*content.secrets, *content.configs)
+        if view.get(type(each), each.id) is None
+        and (STACK_LABEL in each.spec.labels or view.by_name(type(each), each.spec.name) is None)
+    ]
+    if problems:
+        raise Invalid(
+            f"stack {target.stack}: revision {target.number} cannot be restored, because it needs the removed "
+            f"{', '.join(problems)}: choose another revision, or deploy its files again"
+        )
+
+
+def _with_current_login(view: View, spec: ServiceSpec) -> ServiceSpec:
+    """Prefer the service's current registry credentials to the revision's, which may have expired."""
+    service = view.service_named(spec.name)
+    login = with_login(replace(spec, task=replace(spec.task, registry_auth="")), service)
+    return login if login.task.registry_auth else spec
+
+
+def _apply(
+    tx: Transaction, builder: Builder, stack: str, content: RevisionContent, surplus: Collection[str]
+) -> DeployResponse:
+    """Bring the stack to a revision's content, and remove the `surplus` services."""
+    removed: list[DeployAction] = []
+    for service in filter(None, map(tx.view.service_named, sorted(surplus))):
+        tx.put(replace(service, pending_delete=True))
+        removed.append(DeployAction(kind="service", name=service.spec.name, id=service.id, action="remove"))
+    request = DeployRequest(
+        stack=stack, services=content.services, networks=content.networks, volumes=content.volumes
+    )
+    response = builder.deploy(tx, request)
+    removed += remove_unused_networks(tx, stack, {each.name for each in content.networks})
+    return replace(response, actions=(*response.actions, *removed))
+
+
+# ---------------------------------------------------------------------------------------------- outcome
+
+
+def conclude(
+    tx: Transaction, builder: Builder, revision: StackRevision, outcome: Outcome, author: Callable[[], Access]
+) -> None:
+    """Take the next step of a revision whose rollout or command has ended. What it changes is checked against the
+    current permissions of its `author`. Raises StillThere if the step must wait for a removal."""
+    if revision.state == "pre_deploy":
+        pre_deploy.remove(tx, [revision.job])
+        revision = replace(revision, job="")
+        failure = outcome.failure or _attempt(tx, author, lambda _: _continue(tx, builder, revision))
+        if failure is not None:
+            pre_deploy.remove(tx, revision.started_early)
+            tx.put(replace(revision, state="failed", reason=failure, finished_at=tx.now))
+        return
+    state = "succeeded" if outcome.failure is None else "failed"
+    ended = replace(revision, state=state, reason=outcome.failure, finished_at=tx.now)
+    tx.put(ended)
+    if outcome.failure is not None and revision.atomic:
+        refusal = _attempt(tx, author, lambda access: rollback(tx, builder, revision.stack, 0, access))
+        undone_by = 0 if refusal else tx.view.revisions(revision.stack)[-1].number
+        tx.put(replace(ended, rolled_back_by=undone_by, rollback_refusal=refusal))
+
+
+def _continue(tx: Transaction, builder: Builder, revision: StackRevision) -> None:
+    """Start the revision's next command or, after the last, update its services."""
+    content = contents.unpack(builder, revision.content)
+    revision = replace(revision, pre_deploy=revision.pre_deploy[1:])
+    if revision.pre_deploy:
+        tx.put(pre_deploy.start(tx, revision, content.services))
+        return
+    deployed = tuple(spec for spec in content.services if spec.name in revision.services)
+    pruned = set(revision.changed) - set(revision.services)
+    _apply(tx, builder, revision.stack, replace(content, services=deployed), pruned)
+    revision = replace(revision, state="deploying", applied_at=tx.now, started_early=())
+    content = replace(contents.snapshot(tx.view, revision.stack), sources=content.sources)
+    tx.put(history.with_content(builder, revision, content))
+
+
+def _attempt(
+    tx: Transaction, author: Callable[[], Access], step: Callable[[Access], object]
+) -> Reason | None:
+    """Take a step as the revision's author. If it is refused, undo it and return why."""
+    mark = len(tx.changes)
+    try:
+        access = author()
+        tx.by = access.name
+        step(access)
+        access.judge(tx.view, tx.changes[mark:])
+    except StillThere:
+        raise
+    except PyswarmError as error:
+        tx.undo(mark)
+        return reason(Code.ERROR, detail=str(error))
+    return None

@@ -1,0 +1,128 @@
+"""Adds revisions to a stack's history, and keeps the history bounded. Each function runs inside a mutation."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from dataclasses import replace
+
+from manager.control.stacks import Builder
+from manager.planner import Transaction
+from manager.releases import content as contents
+from manager.releases.outcome import has_converged
+from manager.state import Changed
+from pyswarm.api import RevisionContent
+from pyswarm.objects import Service, StackRevision
+from pyswarm.status.revisions import current, recorded_stack
+
+SAME_DEPLOY = 30.0
+"""Docker's client deploys a stack one service at a time. Changes to different services by one user, at most this many
+seconds apart, make one revision."""
+
+
+def record(
+    tx: Transaction, builder: Builder, revision: StackRevision, content: RevisionContent
+) -> StackRevision:
+    """Number the revision and store it with its content. It ends the revision that is still deploying, if any."""
+    history = tx.view.revisions(revision.stack)
+    for earlier in history:
+        if earlier.state == "deploying":
+            state = "succeeded" if has_converged(tx.view, earlier, tx.now) else "superseded"
+            tx.put(replace(earlier, state=state, finished_at=tx.now))
+    number = history[-1].number + 1 if history else 1
+    id = f"{hashlib.sha256(revision.stack.encode()).hexdigest()[:24]}-{number}"
+    revision = with_content(builder, replace(revision, id=id, number=number, started_at=tx.now), content)
+    tx.put(revision)
+    _trim(tx, revision.stack)
+    return revision
+
+
+def with_content(builder: Builder, revision: StackRevision, content: RevisionContent) -> StackRevision:
+    return replace(
+        revision,
+        content=contents.pack(builder, content),
+        images=contents.images(content),
+        files=contents.file_ids(content),
+        has_sources=content.sources is not None,
+    )
+
+
+def _trim(tx: Transaction, stack: str) -> None:
+    """Delete the oldest revisions beyond the limit. However many deploys fail, the current revision and the last one
+    that worked stay."""
+    history = tx.view.revisions(stack)
+    worked = next((each for each in reversed(history) if each.state == "succeeded"), None)
+    kept = {each.id for each in (history[-1], current(history), worked) if each is not None}
+    excess = max(0, len(history) - tx.view.settings.stack_history_limit)
+    for revision in [each for each in history if each.id not in kept][:excess]:
+        tx.delete(revision)
+
+
+def record_changes(tx: Transaction, builder: Builder) -> None:
+    """Record the changes that a mutation other than a deploy has made to the services of stacks."""
+    changed: dict[str, set[str]] = {}
+    for change in tuple(tx.changes):
+        for stack, service in _changed_services(change):
+            changed.setdefault(stack, set()).add(service)
+    for stack, services in sorted(changed.items()):
+        _record_change(tx, builder, stack, services)
+
+
+def _changed_services(change: Changed) -> Iterable[tuple[str, str]]:
+    """Return the stack and name of the service before and after a change that a revision must record."""
+    specs = [each.spec for each in change.of(Service) if each is not None and not each.pending_delete]
+    found = [(stack, spec.name) for spec in specs if (stack := recorded_stack(spec))]
+    if found and len(specs) == 2 and contents.essence(specs[0]) == contents.essence(specs[1]):
+        return ()
+    return found
+
+
+def _record_change(tx: Transaction, builder: Builder, stack: str, services: set[str]) -> None:
+    history = tx.view.revisions(stack)
+    last = history[-1] if history else None
+    if last is not None and last.state == "pre_deploy":
+        return  # the waiting revision is about to replace these specs
+    content = contents.snapshot(tx.view, stack)
+    if not content.services:
+        for revision in history:
+            tx.delete(revision)
+        return
+    revision = _of_running(tx, stack, content)
+    revision = replace(revision, trigger="service", author=tx.by, changed=tuple(sorted(services)))
+    if last is None or not _continues(last, revision):
+        record(tx, builder, revision, content)
+        return
+    changed = tuple(sorted({*last.changed, *services}))
+    revision = replace(revision, id=last.id, meta=last.meta, number=last.number, started_at=last.started_at)
+    tx.put(with_content(builder, replace(revision, changed=changed), content))
+
+
+def _continues(last: StackRevision, new: StackRevision) -> bool:
+    return (
+        (last.trigger, last.author) == (new.trigger, new.author)
+        and new.applied_at - last.applied_at <= SAME_DEPLOY
+        and not set(last.changed) & set(new.changed)
+    )
+
+
+def unrecorded(builder: Builder, history: list[StackRevision], running: RevisionContent) -> bool:
+    """Return whether no revision describes the running services, because a manager of an earlier release created or
+    changed them. After a failed revision they are expected to differ, since services roll back by themselves."""
+    if not running.services or not history:
+        return bool(running.services)
+    if history[-1].state != "succeeded":
+        return False
+    recorded = contents.unpack(builder, history[-1].content).services
+    return list(map(contents.essence, recorded)) != list(map(contents.essence, running.services))
+
+
+def adopt(tx: Transaction, builder: Builder, stack: str) -> None:
+    """Give the stack a revision of what runs, unless it has one."""
+    running = contents.snapshot(tx.view, stack)
+    if unrecorded(builder, tx.view.revisions(stack), running):
+        record(tx, builder, _of_running(tx, stack, running), running)
+
+
+def _of_running(tx: Transaction, stack: str, running: RevisionContent) -> StackRevision:
+    services = tuple(spec.name for spec in running.services)
+    return StackRevision(id="", stack=stack, trigger="existing", services=services, applied_at=tx.now)

@@ -1,0 +1,73 @@
+"""What clients see of a stack's revisions. Pure.
+
+Viewers see the history and the specs, as they see the running services. The files, which may hold passwords, are for
+the stack's operators. The values of secrets are for administrators who ask for them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.control.auth.rbac import Access
+from manager.control.auth.redaction import without_auth
+from manager.control.stacks import Builder
+from manager.releases import content as contents
+from manager.releases.deploys import find
+from manager.state import View
+from pyswarm.api import KEPT_SECRET, GetRevisionRequest, GetRevisionResponse, NodeCommand, SourceFile
+from pyswarm.api.node_commands import PruneImages, read
+from pyswarm.errors import NotFound, PermissionDenied
+from pyswarm.objects import Config, Secret, StackRevision
+
+
+def revisions(view: View, stack: str, access: Access) -> tuple[StackRevision, ...]:
+    """Return the stack's revisions or, for "", the newest of each stack. Stacks that the user may not see have none."""
+    stacks = [stack] if stack else sorted({each.stack for each in view.all(StackRevision)})
+    histories = (view.revisions(name) for name in stacks if access.may("viewer", name))
+    return tuple(
+        replace(each, content=b"") for found in histories for each in (found if stack else found[-1:])
+    )
+
+
+def revision(
+    view: View, builder: Builder, request: GetRevisionRequest, access: Access
+) -> GetRevisionResponse:
+    """Return one revision with its content. Raises NotFound, or PermissionDenied for secrets."""
+    stack = request.stack
+    if not stack or not access.may("viewer", stack):
+        raise NotFound(f"no such stack: {stack}")
+    if request.secrets and not access.everything:
+        raise PermissionDenied(
+            f"{access.name} may not read the values of secrets: this requires the admin role"
+        )
+    found = find(view, stack, request.number) if request.number else None
+    content = contents.unpack(builder, found.content) if found else contents.snapshot(view, stack)
+    sources = content.sources if access.may("operator", stack) else None
+    if sources is not None:
+        files = tuple(_with_data(view, builder, each, request.secrets) for each in sources.files)
+        sources = replace(sources, files=files)
+    configs = ((each, view.get(Config, each.id)) for each in content.configs)
+    content = replace(
+        content,
+        services=tuple(map(without_auth, content.services)),
+        configs=tuple(now if now is not None and access.sees(now) else then for then, now in configs),
+        sources=sources,
+    )
+    return GetRevisionResponse(revision=found and replace(found, content=b""), content=content)
+
+
+def _with_data(view: View, builder: Builder, file: SourceFile, secrets: bool) -> SourceFile:
+    if file.kind == "file":
+        return file
+    found = view.get(Secret, file.source) or view.get(Config, file.source)
+    if found is None:
+        return replace(file, kind="unused", source="")
+    if isinstance(found, Secret) and not secrets:
+        return replace(file, data=KEPT_SECRET + found.id.encode() + b"\n")
+    return replace(file, data=builder.content(found))
+
+
+def keeping_images(view: View, command: NodeCommand) -> NodeCommand:
+    """Add the images of all kept revisions to those that an image prune must keep."""
+    asked = read(PruneImages, command.args)
+    images = {image for each in view.all(StackRevision) for image in each.images}
+    return replace(command, args=replace(asked, keep=tuple(sorted({*asked.keep, *images}))).arguments())

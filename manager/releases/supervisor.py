@@ -1,0 +1,136 @@
+"""Follows the revisions that are in progress to their outcome, on the leader.
+
+Everything that decides an outcome is stored, so a new leader continues a revision, and no client has to stay connected.
+Only the time without progress is counted in memory: a new leader starts it again."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from manager.control.auth.rbac import access_of
+from manager.control.desired import StillThere
+from manager.control.stacks import Builder
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.releases import content, deploys, history
+from manager.releases.outcome import Outcome, decide
+from manager.state import Changed, View
+from manager.store import Deposed
+from pyswarm.api import LogMessage, LogsRequest
+from pyswarm.clock import Clock
+from pyswarm.errors import PyswarmError
+from pyswarm.objects import StackRevision
+from pyswarm.status.convergence.deadline import ProgressDeadline
+from pyswarm.status.revisions import in_progress, recorded_stack
+from pyswarm.transport.rpc import Peer
+
+log = logging.getLogger(__name__)
+
+PERIOD = 1.0
+"""Seconds between checks of the revisions in progress."""
+LOG_LINES, LOG_BYTES, LOG_TIMEOUT = 30, 4096, 5.0
+"""How much of a task's log a revision keeps, and the seconds to wait for it."""
+
+Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
+
+
+class RevisionSupervisor:
+    def __init__(self, controller: Controller, builder: Builder, clock: Clock, logs: Logs) -> None:
+        self._controller = controller
+        self._builder = builder
+        self._clock = clock
+        self._logs = logs
+        self._changed = asyncio.Event()
+        self._deadlines: dict[str, tuple[object, ProgressDeadline]] = {}
+        """For each stack with a revision in progress: the step that it is at, and that step's progress."""
+
+    async def run(self) -> None:
+        """Record the stacks that have no revision yet, then follow revisions until cancelled."""
+        self._controller.observe(self._observe)
+        try:
+            for stack in await self._controller.read(_stacks):
+                await self._logged(stack, self._adopt)
+            while True:
+                self._changed.clear()
+                stacks = await self._controller.read(_deploying)
+                self._deadlines = {name: each for name, each in self._deadlines.items() if name in stacks}
+                await asyncio.gather(*(self._logged(stack, self.advance) for stack in stacks))
+                await (asyncio.sleep(PERIOD) if stacks else self._changed.wait())
+        finally:
+            self._controller.unobserve(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(isinstance(change.after, StackRevision) for change in changes):
+            self._changed.set()
+
+    async def _logged(self, stack: str, work: Callable[[str], Awaitable[None]]) -> None:
+        """Do the work for one stack. Its failure must not stop the others, or the leader."""
+        try:
+            await work(stack)
+        except Deposed:
+            raise
+        except PyswarmError as error:
+            log.warning("the history of stack %s could not be updated: %s", stack, error)
+
+    async def _adopt(self, stack: str) -> None:
+        def needed(view: View) -> bool:
+            return history.unrecorded(self._builder, view.revisions(stack), content.snapshot(view, stack))
+
+        if await self._controller.read(needed):
+            await self._controller.submit(lambda tx: history.adopt(tx, self._builder, stack))
+        await asyncio.sleep(0)  # a read does not yield, and there may be hundreds of stacks
+
+    async def advance(self, stack: str) -> None:
+        """Take the next step of the stack's revision in progress, if it has one that is due."""
+        found = await self._controller.read(partial(self._decide, stack))
+        if found is not None:
+            revision, outcome = found
+            output = await self._last_lines(outcome.task) if outcome.task else ""
+            with suppress(StillThere):  # the next check tries again
+                await self._controller.submit(partial(self._conclude, revision, outcome, output))
+
+    def _decide(self, stack: str, view: View) -> tuple[StackRevision, Outcome] | None:
+        revision = next(filter(in_progress, view.revisions(stack)), None)
+        if revision is None:
+            return None
+        now = self._clock.now()
+        if stack not in self._deadlines or self._deadlines[stack][0] != _step(revision):
+            self._deadlines[stack] = _step(revision), ProgressDeadline(now)
+        outcome = decide(view, revision, now, self._deadlines[stack][1])
+        return outcome and (revision, outcome)
+
+    def _conclude(self, decided: StackRevision, outcome: Outcome, output: str, tx: Transaction) -> None:
+        revision = tx.view.get(StackRevision, decided.id)
+        if revision is None or _step(revision) != _step(decided):
+            return
+        author = Peer("user", revision.author_id) if revision.author_id else Peer("admin", by=revision.author)
+        revision = replace(revision, output=(revision.output + output)[-LOG_BYTES:])
+        deploys.conclude(tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now))
+
+    async def _last_lines(self, task: str) -> str:
+        data = b""
+        with suppress(PyswarmError, TimeoutError):
+            async with asyncio.timeout(LOG_TIMEOUT):
+                async for message in self._logs(LogsRequest(tasks=(task,), tail=LOG_LINES), Peer("admin")):
+                    data = data if message.warning else (data + message.data)[-LOG_BYTES:]
+        text = data.decode(errors="replace")
+        return text if text.endswith("\n") or not text else f"{text}\n"
+
+
+def _step(revision: StackRevision) -> object:
+    """Return a value that changes whenever the revision starts to wait for something else."""
+    return revision.id, revision.state, revision.job, revision.applied_at
+
+
+def _stacks(view: View) -> list[str]:
+    return sorted({recorded_stack(service.spec) for service in view.services()} - {""})
+
+
+def _deploying(view: View) -> list[str]:
+    return sorted({each.stack for each in view.all(StackRevision) if in_progress(each)})

@@ -1,0 +1,38 @@
+"""One-off commands: jobs that run a command once with the settings of a stack's service. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from pyswarm.specs import STACK_LABEL, Healthcheck, RestartPolicy, ServiceMode, ServiceSpec
+
+ONE_OFF_LABEL = "pyswarm.one-off-of"
+"""Label on a one-off job. Its value is the name of the service whose settings the job has."""
+_LONGEST_NAME = 63
+
+
+def one_off(service: ServiceSpec, suffix: str, command: Sequence[str]) -> ServiceSpec:
+    """Return a job that runs `command` (or the service's own, if empty) once and is never restarted.
+
+    It has the service's image, environment, secrets, configs, networks, volumes, limits and placement. It has nothing
+    through which it could receive the service's traffic: no ports, domains, aliases, fixed addresses or labels."""
+    task = service.task
+    container = replace(
+        task.container,
+        args=tuple(command) or task.container.args,
+        labels={STACK_LABEL: service.labels[STACK_LABEL]},
+        healthcheck=Healthcheck(test=("NONE",)),
+        hostname="",
+        mac_address="",
+        post_start=(),
+        pre_stop=(),
+    )
+    networks = tuple(replace(each, aliases=(), addresses=(), mac_address="") for each in task.networks)
+    return ServiceSpec(
+        name=f"{service.name[: _LONGEST_NAME - len(suffix) - 1]}-{suffix}",
+        labels={STACK_LABEL: service.labels[STACK_LABEL], ONE_OFF_LABEL: service.name},
+        task=replace(task, container=container, networks=networks, restart=RestartPolicy(condition="none")),
+        mode=ServiceMode(kind="replicated-job"),
+        volumes_per_slot=service.volumes_per_slot,
+    )

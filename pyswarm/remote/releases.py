@@ -1,0 +1,60 @@
+"""Waits for the managers to settle a stack's revision, and explains one that failed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from pyswarm.errors import NotFound, Unavailable
+from pyswarm.objects import StackRevision
+from pyswarm.status.revisions import in_progress
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+POLL = 0.2
+"""Seconds between two questions about a revision."""
+RECONNECTS = 150
+"""The most consecutive questions that may go unanswered, as they do while the managers elect a leader."""
+
+
+async def until(
+    client: Client, stack: str, number: int, reached: Callable[[StackRevision], bool]
+) -> StackRevision:
+    """Return the revision once it meets the condition. Raises NotFound if it is removed first."""
+    failures = 0
+    while True:
+        try:
+            found = next((each for each in await client.revisions(stack) if each.number == number), None)
+        except Unavailable:
+            failures += 1
+            if failures > RECONNECTS:
+                raise
+        else:
+            if found is None:
+                raise NotFound(f"revision {number} of stack {stack} was removed")
+            if reached(found):
+                return found
+            failures = 0
+        await asyncio.sleep(POLL)
+
+
+async def outcome(client: Client, stack: str, number: int) -> StackRevision:
+    """Return the revision once it has succeeded, failed or been superseded."""
+    return await until(client, stack, number, lambda revision: not in_progress(revision))
+
+
+def explained(revision: StackRevision) -> str:
+    """Say why a revision did not succeed, with the log lines that it kept."""
+    name = f"revision {revision.number} of stack {revision.stack}"
+    if revision.state == "superseded":
+        return f"{name} was superseded by another change before it had converged"
+    text = f"{name} failed: {revision.reason}"
+    if revision.output:
+        text += "\n  last lines:" + "".join(f"\n    {line}" for line in revision.output.splitlines())
+    if not revision.applied_at:
+        text += "\nNo service was changed"
+    if revision.rollback_refusal is not None:
+        text += f"\nIt was not rolled back: {revision.rollback_refusal}"
+    return text

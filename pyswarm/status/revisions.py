@@ -1,0 +1,67 @@
+"""Questions about a stack's history, which is given as its revisions, oldest first. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.objects import StackRevision
+from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.specs import STACK_LABEL, ServiceSpec
+
+
+def recorded_stack(spec: ServiceSpec) -> str:
+    """Return the stack whose revisions record this service. Returns "" for services outside stacks, for one-off jobs,
+    and for the containers of `compose up`."""
+    if spec.standalone or ONE_OFF_LABEL in spec.labels or PROJECT_LABEL in spec.task.container.labels:
+        return ""
+    return spec.labels.get(STACK_LABEL, "")
+
+
+def in_progress(revision: StackRevision) -> bool:
+    """Return whether the revision has no outcome yet."""
+    return revision.state in ("pre_deploy", "deploying")
+
+
+def current(history: Sequence[StackRevision]) -> StackRevision | None:
+    """Return the newest revision that reached the services. One whose `pre_deploy` failed never did."""
+    return next((each for each in reversed(history) if each.applied_at), None)
+
+
+def rollback_target(history: Sequence[StackRevision]) -> StackRevision | None:
+    """Return the last revision that worked before the current one. After a rollback that worked, that is the one before
+    the restored revision, so that repeated rollbacks go further back instead of returning to the bad release."""
+    now = current(history)
+    if now is None:
+        return None
+    by_number = {each.number: each for each in history}
+    before = now.number
+    if now.state != "failed":
+        while before in by_number and by_number[before].restores:
+            before = by_number[before].restores
+    worked = (each for each in reversed(history) if each.state == "succeeded")
+    return next((each for each in worked if each.number < before), None)
+
+
+_TRIGGERS: Mapping[str, str] = {
+    "deploy": "Deploy",
+    "web": "Deploy from the web UI",
+    "git": "Deploy from git",
+    "image": "Image update",
+    "existing": "Found running",
+}
+
+
+def description(revision: StackRevision) -> str:
+    """Return one line that says what the revision is, for lists."""
+    if revision.restores:
+        return f"Rollback to {revision.restores}"
+    if revision.trigger == "service":
+        return "Changed " + ", ".join(name.removeprefix(f"{revision.stack}_") for name in revision.changed)
+    return revision.message or _TRIGGERS.get(revision.trigger, revision.trigger)
+
+
+def short_commit(revision: StackRevision) -> str:
+    """Return the revision's commit as git abbreviates it."""
+    commit, dash, dirty = revision.commit.partition("-")
+    return commit[:7] + dash + dirty

@@ -1,0 +1,130 @@
+"""A manager with all reconcilers, and agents that run every task as its environment says, for tests of releases."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from manager.releases import supervisor
+from pyswarm.objects import Cluster, Node, Task, TaskState, TaskStatus, alive
+from pyswarm.remote import releases
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, with_error
+from tests.unit import docker_engine
+from tests.unit.cli_manager import CliManager
+
+QUICK = {"update_config": {"monitor": "1ms"}}
+NODES = [each for each in docker_engine.world(0.0) if isinstance(each, Node)]
+
+
+def pinned(digit: int) -> str:
+    return f"app:latest@sha256:{str(digit) * 64}"
+
+
+def service(version: int = 1, **more: object) -> dict[str, object]:
+    """A service. `CRASH` in its environment makes its tasks fail, and `HANG` keeps them from starting."""
+    return {"image": pinned(version), "deploy": QUICK, **more}
+
+
+def write(directory: Path, services: dict[str, object], **top: object) -> None:
+    (directory / "compose.yml").write_text(json.dumps({"services": services, **top}, indent=1))
+
+
+def _next_status(task: Task, now: float) -> TaskStatus | None:
+    container, state = task.spec.container, task.status.state
+    words = {entry.partition("=")[0] for entry in (*container.env, *(container.args or ()))}
+    if not alive(state) or state < TaskState.ASSIGNED:
+        return None
+    if task.desired_state >= TaskState.SHUTDOWN:
+        return TaskStatus(state=TaskState.SHUTDOWN, timestamp=now)
+    if task.desired_state == TaskState.READY or "HANG" in words:
+        return TaskStatus(state=TaskState.READY, timestamp=now) if state < TaskState.READY else None
+    if "CRASH" in words:
+        failed = TaskStatus(state=TaskState.FAILED, timestamp=now, started_at=now, exit_code=3)
+        return with_error(failed, reason(Code.EXITED, exit_code=3), now)
+    if task.job_iteration is not None:
+        return TaskStatus(state=TaskState.COMPLETE, timestamp=now, started_at=now, exit_code=0)
+    up = TaskStatus(state=TaskState.RUNNING, timestamp=now, started_at=now, running_since=now)
+    return up if state < TaskState.RUNNING else None
+
+
+@contextmanager
+def agents(manager: CliManager) -> Iterator[list[Task]]:
+    """Play the agents of all nodes. Yields the tasks in the order in which they were started."""
+    started: list[Task] = []
+    stop = threading.Event()
+
+    def play(tx) -> None:
+        for task in list(tx.view.tasks()):
+            if (status := _next_status(task, tx.now)) is not None:
+                tx.put(replace(task, status=status))
+                started.extend([task] if status.started_at else [])
+
+    def run() -> None:
+        while not stop.wait(0.01):
+            manager._call(play)
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield started
+    finally:
+        stop.set()
+        thread.join()
+
+
+@contextmanager
+def running(run_dir: Path, *objects) -> Iterator[CliManager]:
+    """A manager with played agents; `manager.started` has the tasks that they have started."""
+    run_dir.mkdir(exist_ok=True)
+    objects = objects or (Cluster(id="c" * 25), *NODES)
+    with CliManager(run_dir, live=True, node_id=docker_engine.NODE1, objects=objects) as manager:
+        with agents(manager) as manager.started:
+            manager.played.answers["image.resolve"] = {"pinned": pinned(1), "created": 1.0}
+            yield manager
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    """The working directory of the commands."""
+    directory = tmp_path / "project"
+    directory.mkdir()
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.chdir(directory)
+    monkeypatch.setattr(supervisor, "PERIOD", 0.02)
+    monkeypatch.setattr(releases, "POLL", 0.02)
+    return directory
+
+
+@pytest.fixture
+def swarm(tmp_path, project):
+    with running(tmp_path / "run") as manager:
+        yield manager
+
+
+def history(manager: CliManager, stack: str = "shop"):
+    return manager.objects(lambda view: view.revisions(stack))
+
+
+def states(manager: CliManager) -> list[tuple[int, str]]:
+    manager("stack", "history", "shop")  # has the manager settle an outcome that is due
+    return [(each.number, each.state) for each in history(manager)]
+
+
+def settled(manager: CliManager, *expected: tuple[int, str]) -> None:
+    """Wait until the revisions have these states, without a client that asks for them."""
+    manager.wait_for(
+        lambda view: [(r.number, r.state) for r in view.revisions("shop")] == [*expected] or None
+    )
+
+
+def specs(manager: CliManager):
+    return manager.objects(
+        lambda view: {s.spec.name: s.spec for s in view.services() if not s.pending_delete}
+    )

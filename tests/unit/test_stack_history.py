@@ -1,0 +1,255 @@
+"""A stack's revisions: what is recorded, `stack history`, `diff` and `export`, and what the history protects."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from cli.releases.directory import deploy_directory
+from manager.releases import content
+from pyswarm.api import Release
+from pyswarm.client import Client
+from pyswarm.errors import Invalid
+from pyswarm.objects import StackRevision
+from pyswarm.remote import releases
+from pyswarm.specs import STACK_LABEL
+from tests.unit.stack_releases import (
+    history,
+    pinned,
+    project,
+    running,
+    service,
+    settled,
+    specs,
+    states,
+    swarm,
+    write,
+)
+
+__all__ = ["project", "swarm"]
+
+FILES = {"secrets": {"key": {"file": "key.txt"}}, "configs": {"site": {"file": "conf/site.conf"}}}
+
+
+def with_files(project, version=1, secret="hunter2", config="listen 80\n", **more):
+    (project / "conf").mkdir(exist_ok=True)
+    (project / "key.txt").write_text(secret)
+    (project / "conf/site.conf").write_text(config)
+    write(project, {"web": service(version, secrets=["key"], configs=["site"], **more)}, **FILES)
+
+
+def payloads(swarm):
+    return swarm.objects(lambda view: sorted(each.spec.data for each in (*view.secrets(), *view.configs())))
+
+
+def test_each_deploy_that_changes_something_is_a_revision(swarm, project):
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "shop")
+    swarm("stack", "deploy", "shop")
+    swarm("stack", "deploy", "--dry-run", "shop")
+    write(project, {"web": service(2)})
+    swarm("stack", "deploy", "-m", "Faster checkout\nmore", "shop")
+    rows = [
+        json.loads(line) for line in swarm("stack", "history", "--format", "json", "shop").stdout.splitlines()
+    ]
+    assert [(r["Revision"], r["Status"], r["Description"], r["Images"]) for r in rows] == [
+        ("2", "succeeded (current)", "Faster checkout", pinned(2)),
+        ("1", "succeeded", "Deploy", pinned(1)),
+    ]
+    assert "such stack: shp (did you mean shop?)" in swarm("stack", "history", "shp", code=1).stderr
+    assert "has no revision 7: its history has 1, 2" in swarm("stack", "diff", "shop", "7", code=1).stderr
+
+
+def test_the_manager_settles_the_outcome_without_a_client(swarm, project):
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "-d", "shop")
+    settled(swarm, (1, "succeeded"))
+    write(project, {"web": service(2, environment=["CRASH=1"])})
+    swarm("stack", "deploy", "-d", "shop")
+    settled(swarm, (1, "succeeded"), (2, "failed"))
+    failure = history(swarm)[-1].reason
+    assert (failure.code, failure.argument("service")) == ("service_failed", "shop_web")
+    assert failure.find("exited") is not None
+
+
+def test_a_revision_without_an_outcome_is_superseded(swarm, project):
+    write(project, {"web": service(1, environment=["HANG=1"])})
+    swarm("stack", "deploy", "-d", "shop")
+    write(project, {"web": service(2)})
+    swarm("stack", "deploy", "shop")
+    settled(swarm, (1, "superseded"), (2, "succeeded"))
+
+
+@pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
+def test_a_revision_records_the_commit(swarm, project):
+    def git(*arguments):
+        command = ["git", "-c", "user.name=t", "-c", "user.email=t@example.invalid", *arguments]
+        return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
+
+    write(project, {"web": service(1)})
+    git("init")
+    git("add", ".")
+    git("commit", "-m", "Open the shop")
+    swarm("stack", "deploy", "shop")
+    write(project, {"web": service(2)})
+    swarm("stack", "deploy", "shop")
+    head = git("rev-parse", "HEAD")
+    assert [(r.commit, r.message) for r in history(swarm)] == [(head, "Open the shop"), (f"{head}-dirty", "")]
+
+
+async def test_a_program_deploys_a_directory(swarm, project):
+    async def build(builds):
+        built.extend(each.image for each in builds)
+
+    built, release = [], Release(trigger="git", commit="a" * 40)
+    write(project, {"web": {**service(), "image": "app", "build": "."}})
+    async with Client.local(swarm.run_dir / "pyswarm.sock") as client:
+        answer = await deploy_directory(client, "shop", project, ["compose.yml"], release, build)
+        ended = await releases.outcome(client, "shop", answer.stack_revision.number)
+        assert (ended.state, ended.trigger, ended.commit, built) == ("succeeded", "git", "a" * 40, ["app"])
+        (project / "compose.yml").write_text("services: [")
+        with pytest.raises(Invalid, match=r"compose\.yml"):
+            await deploy_directory(client, "shop", project, ["compose.yml"], release, build)
+        assert [each.number for each in await client.revisions()] == [1]
+
+
+def test_diff_shows_files_and_specs_but_no_secret(swarm, project):
+    with_files(project)
+    swarm("stack", "deploy", "shop")
+    with_files(project, 2, secret="swordfish", config="listen 81\n")
+    swarm("stack", "deploy", "shop")
+    shown = swarm("stack", "diff", "--exit-code", "shop", code=3).stdout
+    for part in (
+        "-listen 80\n+listen 81\n",
+        "+++ compose.yml (revision 2)",
+        "± secret shop_key",
+        "~ service shop_web",
+    ):
+        assert part in shown
+    assert "hunter2" not in shown and "swordfish" not in shown
+    assert (
+        swarm("stack", "diff", "shop", "1").stdout == swarm("stack", "diff", "shop", "1", "2").stdout == shown
+    )
+    assert "nothing to do" in swarm("stack", "diff", "--exit-code", "shop", "2", "2").stdout
+
+
+def test_an_export_deploys_the_same_stack_without_revealing_its_secret(swarm, project, tmp_path, monkeypatch):
+    (project / ".env").write_text("COLOUR=red\n")
+    (tmp_path / "shared.env").write_text("SIZE=$FROM_SHELL\n")
+    with_files(project, environment=["COLOUR=${COLOUR}", "PASSED"], env_file="../shared.env")
+    for name in ("FROM_SHELL", "PASSED", "UNRELATED_TOKEN"):
+        monkeypatch.setenv(name, f"it's {name}")
+    swarm("stack", "deploy", "shop")
+    before = specs(swarm)
+    assert swarm("stack", "export", "shop").stdout == (project / "compose.yml").read_text()
+    out = tmp_path / "out"
+    said = swarm("stack", "export", "-o", str(out), "shop").stderr
+    files = {str(path.relative_to(out)): path.read_text() for path in out.rglob("*") if path.is_file()}
+    names = ["project/.env", "project/compose.yml", "project/conf/site.conf", "project/key.txt", "shared.env"]
+    assert sorted(files) == [*names, "variables.sh"]
+    assert "hunter2" not in str(files) and "UNRELATED" not in str(files)
+    shell = subprocess.run(
+        ["sh", "-c", '. ./variables.sh; echo "$PASSED, $FROM_SHELL"'], cwd=out, env={}, capture_output=True
+    )
+    assert shell.stdout == b"it's PASSED, it's FROM_SHELL\n"
+    assert "pyswarm stack deploy -c project/compose.yml shop" in said
+    assert "is up to date" in swarm("stack", "deploy", "-c", str(out / "project/compose.yml"), "shop").stdout
+    assert specs(swarm) == before and len(history(swarm)) == 1
+    assert (
+        "placeholder"
+        in swarm("stack", "deploy", "-c", str(out / "project/compose.yml"), "blog", code=1).stderr
+    )
+    assert "is not empty" in swarm("stack", "export", "-o", str(out), "shop", code=1).stderr
+    swarm("stack", "export", "--secrets", "-o", str(tmp_path / "all"), "shop")
+    assert (tmp_path / "all/project/key.txt").read_text() == "hunter2"
+    assert (tmp_path / "all/project/key.txt").stat().st_mode & 0o077 == 0
+
+
+def test_a_file_from_standard_input_is_kept(swarm, project):
+    text = json.dumps({"services": {"web": service()}})
+    swarm("stack", "deploy", "-c", "-", "shop", input=text)
+    assert swarm("stack", "export", "shop").stdout == text
+
+
+def test_files_that_are_too_large_are_not_kept(swarm, project, monkeypatch):
+    monkeypatch.setattr(content, "MAX_SOURCES", 10)
+    write(project, {"web": service()})
+    assert "its history does not keep them" in swarm("stack", "deploy", "shop").stderr
+    assert [each.has_sources for each in history(swarm)] == [False]
+
+
+def test_the_history_is_bounded_and_protects_what_it_needs(swarm, project):
+    swarm("swarm", "update", "--stack-history-limit", "3")
+    for version in range(1, 6):
+        with_files(project, version, secret=f"s{version}", config=f"c{version}")
+        swarm("stack", "deploy", "--prune", "shop")
+    assert [each.number for each in history(swarm)] == [3, 4, 5]
+    assert payloads(swarm) == [b"c3", b"c4", b"c5", b"s3", b"s4", b"s5"]
+    for version in (6, 7):
+        write(project, {"web": service(version)})
+        swarm("stack", "deploy", "--prune", "shop")
+    assert payloads(swarm) == [b"c5", b"s5"]
+    assert "from 2 to 100" in swarm("swarm", "update", "--stack-history-limit", "1", code=1).stderr
+    swarm("stack", "rm", "shop")
+    assert history(swarm) == payloads(swarm) == []
+
+
+def test_failed_deploys_do_not_push_out_the_last_revision_that_worked(swarm, project):
+    swarm("swarm", "update", "--stack-history-limit", "2")
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "shop")
+    for version in (2, 3, 4):
+        write(project, {"web": service(version, environment=["CRASH=1"])})
+        assert (
+            "stack rollback shop` returns the whole stack to revision 1"
+            in swarm("stack", "deploy", "shop", code=1).stderr
+        )
+    assert states(swarm) == [(1, "succeeded"), (4, "failed")]
+
+
+def test_changes_to_single_services_are_revisions_but_scaling_is_not(swarm):
+    for name in ("web", "db"):  # as Docker's client deploys
+        label = f"{STACK_LABEL}=shop"
+        swarm(
+            "service", "create", "--name", f"shop_{name}", "-l", label, "--update-monitor", "1ms", pinned(1)
+        )
+    swarm("service", "scale", "shop_web=2")
+    swarm("service", "update", "--force", "shop_db")
+    settled(swarm, (1, "succeeded"))
+    swarm("service", "update", "--image", pinned(2), "shop_web")
+    swarm("service", "rollback", "-d", "shop_web")
+    assert [(r.trigger, r.changed) for r in history(swarm)] == [
+        ("service", ("shop_db", "shop_web")),
+        ("service", ("shop_web",)),
+        ("service", ("shop_web",)),
+    ]
+    swarm("stack", "rollback", "-d", "shop", "2")
+    assert specs(swarm)["shop_web"].task.container.image == pinned(2)
+    swarm("service", "rm", "shop_web", "shop_db")
+    assert history(swarm) == []
+
+
+def test_a_new_leader_records_what_an_earlier_release_deployed(tmp_path, project):
+    def state(manager):
+        return manager.objects(lambda view: list(view.objects()))
+
+    write(project, {"web": service(1)})
+    with running(tmp_path / "first") as first:
+        first("stack", "deploy", "shop")
+        first("stack", "history", "shop")
+        objects = state(first)
+    with running(
+        tmp_path / "second", *(each for each in objects if not isinstance(each, StackRevision))
+    ) as second:
+        settled(second, (1, "succeeded"))
+        assert [(r.trigger, r.images) for r in history(second)] == [("existing", (pinned(1),))]
+        web = second.objects(lambda view: view.service_named("shop_web"))
+        second.note(web, spec=replace(web.spec, labels={**web.spec.labels, "by": "0.2.0"}))
+        objects = state(second)
+    with running(tmp_path / "third", *objects) as third:
+        settled(third, (1, "succeeded"), (2, "succeeded"))
+        assert 'labels.by: (none) -> "0.2.0"' in third("stack", "diff", "shop").stdout
