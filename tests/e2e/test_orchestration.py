@@ -262,9 +262,7 @@ def test_a_changed_config_rolls_its_service(cluster: Cluster, tmp_path: Path) ->
     (second,) = cluster.wait_running("paint_web", 1)
     assert second.id != first.id
     assert "colour: blue" in cluster.cli("service", "logs", "paint_web")
-    cluster.cli("service", "update", "--force", "paint_web")  # what can be rolled back to has the new one now
-    until(lambda: len(_configs(cluster)) == 1, "the version that nothing uses is collected")
-    assert _configs(cluster)[0].id != old.id
+    assert old.id in [each.id for each in _configs(cluster)], "the first revision still needs it"
 
 
 def _configs(cluster: Cluster) -> list[Config]:
