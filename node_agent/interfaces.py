@@ -16,6 +16,7 @@ from pyswarm.objects import (
     ContainerStats,
     IngressPort,
     NetworkTable,
+    ProxyTable,
     Secret,
     Task,
     Volume,
@@ -46,6 +47,11 @@ class Paths:
         """The socket that serves pyswarm's Engine API on this node, or None if there is none."""
         offered = (self.engine_socket, self.docker_relay)
         return next((path for path in offered if path is not None and path.is_socket()), None)
+
+    @property
+    def access_log(self) -> Path:
+        """The proxy's log of requests, one JSON object per line."""
+        return self.state / "proxy" / "access.log"
 
     def task_state(self, task_id: str) -> Path:
         return self.state / "tasks" / task_id
@@ -91,6 +97,12 @@ class ImageConfig:
     """The shell for commands in shell form (Dockerfile's SHELL); () means /bin/sh -c."""
     os: str = "linux"
     architecture: str = ""
+
+    @property
+    def tcp_ports(self) -> tuple[int, ...]:
+        """The exposed TCP ports, sorted."""
+        ports = (port.removesuffix("/tcp") for port in self.exposed_ports)
+        return tuple(sorted(int(port) for port in ports if port.isdecimal() and len(port) <= 5))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -292,6 +304,22 @@ class StoragePort(Protocol):
 
     async def known(self) -> Sequence[str]:
         """Return the sorted ids of the tasks that have files or mounts here."""
+        ...
+
+
+class ProxyPort(Protocol):
+    """Serves the cluster's domains on this node."""
+
+    def take(self, table: ProxyTable) -> None:
+        """Start serving this complete table. The ingress network's table must have been applied."""
+        ...
+
+    async def settled(self) -> bool:
+        """Wait until the last table is in effect. Returns False if that takes too long."""
+        ...
+
+    async def remove(self) -> None:
+        """Stop the proxy, which otherwise outlives the agent."""
         ...
 
 

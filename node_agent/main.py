@@ -40,6 +40,7 @@ from node_agent.logs.forwarding import Forwarder
 from node_agent.logs.log_files import Logs, limits
 from node_agent.network.manager import NetworkManager
 from node_agent.network.plan.managers import manager_ports
+from node_agent.proxy.service import Proxy
 from node_agent.runtime import cdi
 from node_agent.runtime.oci import Conmon
 from node_agent.session import Outbox, Session
@@ -154,6 +155,7 @@ class Agent:
             data_path_port=config.data_path_port,
             prefix=config.link_prefix,
         )
+        self._proxy = Proxy(self._paths.run / "proxy", self._paths.access_log, self._network.open_to_proxy)
         self._logs = Logs(self._paths, clock=self._clock)
         self._forwarder = Forwarder(self._paths, self._logs, node)
         self._current_session: Session | None = None
@@ -168,6 +170,7 @@ class Agent:
             clock=self._clock,
             report=self._report,
             managers=self._managers,
+            proxy=self._proxy,
         )
         self._fence = Fence(
             self._paths.run,
@@ -227,6 +230,7 @@ class Agent:
             describe=self._described,
             stats=self._stats,
             machine_stats=MachineUsage(self._config.state).sample,
+            proxy_reports=self._proxy.reports,
             clock=self._clock,
             addr=self._config.advertise_addr,
             data_path_addr=self._config.data_path_addr,
@@ -387,6 +391,7 @@ class Agent:
                 parts: list[Part] = [
                     session.run,
                     self._fence.run,
+                    self._proxy.run,
                     self._identity.run,
                     self._docker_relay.run,
                     restart_after_thread_exhaustion,

@@ -41,6 +41,7 @@ from pyswarm.objects import (
     ContainerStats,
     Node,
     NodeDescription,
+    ProxyReport,
     TaskState,
     TaskStatus,
     TaskStatusUpdate,
@@ -152,6 +153,7 @@ class Session:
         refused: Callable[[PyswarmError], None] = lambda reason: None,
         heard: Callable[[], None] = lambda: None,
         machine_stats: Callable[[], MachineStats | None] = lambda: None,
+        proxy_reports: Callable[[], AsyncIterator[ProxyReport]] | None = None,
     ) -> None:
         """The callbacks are:
 
@@ -169,6 +171,7 @@ class Session:
         self._describe = describe
         self._stats = stats
         self._machine_stats = machine_stats
+        self._proxy_reports = proxy_reports
         self._clock = clock
         self._addr = addr
         self._data_path_addr = data_path_addr
@@ -362,6 +365,7 @@ class Session:
                 group.create_task(self._report(stub, session))
                 group.create_task(self._report_stats(stub, session))
                 group.create_task(self._report_description(stub, first))
+                group.create_task(self._report_proxy(stub, session))
                 group.create_task(self._listen(stub, session))
         finally:
             self._current = None
@@ -455,6 +459,13 @@ class Session:
                 await stub.unary(
                     "Dispatcher.UpdateStatus",
                     UpdateStatusRequest(session_id=session, stats=stats, machine=machine),
+                )
+
+    async def _report_proxy(self, stub: Stub, session: str) -> None:
+        if self._proxy_reports is not None:
+            async for report in self._proxy_reports():
+                await stub.unary(
+                    "Dispatcher.UpdateStatus", UpdateStatusRequest(session_id=session, proxy=report)
                 )
 
     async def _listen(self, stub: Stub, session: str) -> None:

@@ -4,7 +4,7 @@ No I/O. A complete set replaces everything; a delta changes only the members, se
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
@@ -15,11 +15,13 @@ from pyswarm.objects import (
     IngressPort,
     NetworkChange,
     NetworkTable,
+    ProxyTable,
     Task,
     ingress_order,
 )
 
 T = TypeVar("T")
+NO_DOMAINS = ProxyTable(complete=True)
 
 
 class Tables:
@@ -28,6 +30,7 @@ class Tables:
     def __init__(self) -> None:
         self.networks: dict[str, NetworkTable] = {}
         self.ingress: tuple[IngressPort, ...] = ()
+        self.proxy = NO_DOMAINS
 
     def take(self, assignments: Assignments) -> None:
         """Apply a complete set or a delta. Raises Unavailable if a delta refers to an unknown table; the caller must
@@ -35,6 +38,9 @@ class Tables:
         if assignments.complete:
             self.networks.clear()
             self.ingress = ()
+            self.proxy = NO_DOMAINS
+        if assignments.proxy is not None:
+            self.proxy = changed_proxy_table(self.proxy, assignments.proxy)
         self.networks.update({table.network.id: table for table in assignments.networks})
         for change in assignments.network_changes:
             table = self.networks.get(change.network_id)
@@ -49,6 +55,10 @@ class Tables:
             self.ingress = assignments.ingress
         if assignments.ingress_changes:
             self.ingress = changed_ingress(self.ingress, assignments.ingress_changes)
+
+    def behind_proxy(self, task: Task) -> bool:
+        """Return whether some node's proxy may be sending requests to the task."""
+        return task.proxied or any(each.service_id == task.service_id for each in self.proxy.services)
 
     def reached_from(self, task: Task, *, besides: str) -> bool:
         """Return whether nodes other than `besides` (a node id) may be sending traffic to the task, over one of its
@@ -82,6 +92,28 @@ def changed_table(table: NetworkTable, change: NetworkChange) -> NetworkTable:
         node_addrs=table.node_addrs if change.node_addrs is None else change.node_addrs,
         tunnel_ends=table.tunnel_ends if change.tunnel_ends is None else change.tunnel_ends,
     )
+
+
+def changed_proxy_table(table: ProxyTable, change: ProxyTable) -> ProxyTable:
+    """Return the proxy's table with the change applied."""
+    if change.complete:
+        return change
+    return ProxyTable(
+        complete=True,
+        services=_merged(table.services, change.services, change.removed_services, lambda s: s.service_id),
+        certificates=_merged(
+            table.certificates, change.certificates, change.removed_certificates, lambda c: c.id
+        ),
+        challenges=_merged(table.challenges, change.challenges, change.removed_challenges, lambda c: c.token),
+    )
+
+
+def _merged(
+    old: Iterable[T], new: Iterable[T], removed: Iterable[str], key: Callable[[T], str]
+) -> tuple[T, ...]:
+    items = {key(item): item for item in old}
+    update(items, {key(item): item for item in new}, removed)
+    return tuple(items[each] for each in sorted(items))
 
 
 def update(known: dict[str, T], updates: Mapping[str, T], removed: Iterable[str]) -> None:

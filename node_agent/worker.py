@@ -14,7 +14,15 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from node_agent.interfaces import ImageConfig, ImagePort, NetworkPort, Paths, RuntimePort, StoragePort
+from node_agent.interfaces import (
+    ImageConfig,
+    ImagePort,
+    NetworkPort,
+    Paths,
+    ProxyPort,
+    RuntimePort,
+    StoragePort,
+)
 from node_agent.task import lifecycle, preflight
 from node_agent.task.context import Dependencies, NodeContext, WorkerOptions
 from node_agent.task.lifecycle import Stopping
@@ -51,6 +59,7 @@ class Worker:
         report: Callable[[TaskStatusUpdate], None],
         options: WorkerOptions | None = None,
         managers: ManagerLink | None = None,
+        proxy: ProxyPort | None = None,
     ) -> None:
         """`report` is called on each change of a task's status and must not block. `statuses` returns all statuses for
         a new session."""
@@ -59,6 +68,7 @@ class Worker:
         self._images = images
         self._storage = storage
         self._network = network
+        self._proxy = proxy
         self._options = options or WorkerOptions()
         self._records = Records(paths)
         self._dependencies = Dependencies(owner=self._owner)
@@ -167,7 +177,7 @@ class Worker:
         gone = set(assignments.removed_tasks)
         if assignments.complete:
             gone |= set(self._supervisors) - {task.id for task in assignments.tasks}
-        applied = await self._apply_network()
+        applied = await self._apply_network() and await self._proxy_settled(assignments)
         await self._reconnect()
         for supervisor in self._supervisors.values():
             if supervisor.walk is None and not self._going_down:
@@ -249,6 +259,8 @@ class Worker:
         await asyncio.gather(*running, return_exceptions=True)
         await self._sweep()
         await self._images.release(())
+        if self._proxy is not None:
+            await self._proxy.remove()
         await self._network.stop(remove=True)
 
     # ------------------------------------------------------------------------------------ assignments
@@ -357,7 +369,16 @@ class Worker:
         except (PyswarmError, OSError):
             _log.exception("cannot apply the network configuration; will retry")
             return False
+        if self._proxy is not None:
+            self._proxy.take(self._dependencies.tables.proxy)
         return True
+
+    async def _proxy_settled(self, assignments: Assignments) -> bool:
+        """Wait for the proxy if a task is about to stop, here or on another node, and must get no more requests."""
+        stopping = any(task.desired_state > TaskState.COMPLETE for task in assignments.tasks)
+        if self._proxy is None or assignments.proxy is None or not (stopping or assignments.acknowledge):
+            return True
+        return await self._proxy.settled()
 
     async def _sweep(self) -> None:
         """Remove every container, namespace and layer that is not assigned to this node."""
@@ -404,7 +425,7 @@ class Worker:
             self._take_over(kept)
         for task_id, remembered in self._records.load().items():
             self._supervisors[task_id] = await self._adopted(remembered, task_id in running)
-        if self._supervisors:
+        if self._supervisors or self._dependencies.tables.proxy.services:
             await self._apply_network()
         for supervisor in list(self._supervisors.values()):
             self._start(supervisor)

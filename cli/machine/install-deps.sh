@@ -4,7 +4,7 @@
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
-    golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools)
+    golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools haproxy)
 # Every buildah after Debian 12's needs netavark to build images.
 grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || packages+=(netavark)
 if [ "${1:-}" = --list ]; then
@@ -58,6 +58,15 @@ if [[ " ${missing[*]} " == *" etcd-server "* && ! -e $drop_in && ! -e /etc/syste
     mkdir -p "${drop_in%/*}"
     printf '%s\n' "# Made when pyswarm's packages were installed. Delete this file to use the service." "[Unit]" \
         "ConditionPathExists=!$drop_in" > $drop_in
+fi
+# Each agent runs its own HAProxy while the cluster has a domain. The package's service starts only once the user has
+# given it a port to listen on.
+drop_in=/etc/systemd/system/haproxy.service.d/pyswarm.conf
+if [[ " ${missing[*]} " == *" haproxy "* && ! -e $drop_in && ! -e /etc/systemd/system/haproxy.service &&
+    ! -e /usr/local/lib/systemd/system/haproxy.service ]]; then
+    mkdir -p "${drop_in%/*}"
+    printf '%s\n' "# Added with pyswarm's packages: this service starts only if /etc/haproxy has a frontend." "[Service]" \
+        "ExecCondition=/bin/grep -RqsE '^[[:space:]]*(frontend|listen)[[:space:]]' /etc/haproxy" > $drop_in
 fi
 apt-get update -qq
 if ! output=$(DEBIAN_FRONTEND=noninteractive LC_ALL=C \

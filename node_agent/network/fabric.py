@@ -341,7 +341,7 @@ class Fabric:
     def _write_tables(self, state: Known) -> None:
         """Rewrite the nftables tables of the overlay namespace and the host, each in one transaction so that
         connections are not affected."""
-        base = nft.fabric_base(self.node.fabric_address, self.node.host_address)
+        base = nft.fabric_base(self.node)
         rules = whole_ruleset(state) if state.networks else merge([self._local.rules])
         rules6 = merge([*(plan.rules6 for plan in state.networks.values()), state.ports.fabric6])
         for table, fixed, parts in ((FAMILY_TABLE, base, rules), (FAMILY_TABLE6, nft.fabric6_base(), rules6)):

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import logging
 import socket
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from node_agent.interfaces import BindMount, Paths
@@ -26,8 +26,10 @@ from node_agent.network.plan import (
     service_names,
 )
 from node_agent.network.plan.managers import ManagerPorts, keep_from
+from node_agent.network.plan.proxy_ports import Endpoint, with_proxy_ports
 from node_agent.network.port_claims import PortClaims, port_in_use_message
 from node_agent.network.probe import Answers, Peer, probe
+from node_agent.network.proxy_ports import ProxyPorts
 from node_agent.network.relay import Relay
 from pyswarm.concurrency import Background
 from pyswarm.docker import labels
@@ -77,6 +79,7 @@ class NetworkManager:
         self._tasks: Mapping[str, Task] = {}
         self._claims = PortClaims()
         self._managers = ManagerPorts()
+        self._proxy_ports = ProxyPorts(self._directory / "proxy-ports.json")
         self._relay = Relay()
         self._listening = Listening(paths)
         self._changing = asyncio.Lock()
@@ -127,6 +130,7 @@ class NetworkManager:
         self._fabric.open()
         self.wireguard_key = self._fabric.tunnel.offered_key()
         self._attached.load()
+        self._proxy_ports.load()
 
     async def renew_wireguard_key(self, now: float, lifetime: float) -> bool:
         """Check again whether WireGuard is installed, and generate a new key if the current one is older than
@@ -162,6 +166,7 @@ class NetworkManager:
         for task_id in self._known():
             namespaces.drop(self._paths.netns(task_id))
         self._attached.remove()
+        self._proxy_ports.keep(())
         self._fabric.remove()
         with contextlib.suppress(OSError):
             (self._paths.run / "netns").rmdir()
@@ -264,7 +269,18 @@ class NetworkManager:
         servers = published_ports.servers6(self._tasks.values(), self._tables, published)
         open6 = await asyncio.to_thread(self._listening.at_ipv6, servers) if servers else ()
         ports = published_ports.plan_ports(ingress, published, self._fabric.node, answers, outgoing, open6)
+        ports = with_proxy_ports(ports, self._proxy_ports.ports, self._fabric.node, answers)
         return keep_from(ports, self._managers)
+
+    async def open_to_proxy(self, endpoints: Collection[Endpoint]) -> Mapping[Endpoint, Endpoint]:
+        """Let the host reach exactly these task endpoints on the ingress network. Returns where to connect for
+        each, which stays the same for as long as it is wanted."""
+        async with self._changing:
+            if endpoints or self._proxy_ports.ports:
+                self._proxy_ports.keep(endpoints)
+                await self._change()
+            address = self._fabric.node.proxy_address
+            return {endpoint: (address, port) for endpoint, port in self._proxy_ports.ports.items()}
 
     async def guard(self, managers: ManagerPorts) -> None:
         """Block containers from these manager ports, replacing the ports of any earlier call."""

@@ -13,7 +13,7 @@ import re
 import threading
 from collections.abc import Generator, Mapping, Sequence
 
-from node_agent.network.plan.addresses import TRANSIT6_PREFIX
+from node_agent.network.plan.addresses import TRANSIT6_PREFIX, Node
 from node_agent.network.plan.rules import TO_HOST, TRANSIT, TRANSIT_MARK, Ruleset
 from node_agent.network.resets import MARK
 from pyswarm.errors import MissingProgram, PyswarmError
@@ -31,7 +31,7 @@ _PROMPTS = f"""  chain prompts {{
 """Exempts the packets of `resets` from connection tracking."""
 
 
-def fabric_base(fabric_address: str, host_address: str) -> str:
+def fabric_base(node: Node) -> str:
     """Return the static part of the fabric's table. We own the whole table, so it is always written in full.
 
     Invariants: nothing is forwarded between bridges, or between tasks on the ingress network. Only non-internal
@@ -41,10 +41,12 @@ def fabric_base(fabric_address: str, host_address: str) -> str:
 
     A network's gateway address leads to the host, as with Docker's bridges. The rules that most packets match come
     first, because every earlier rule lowers the request rate of a keep-alive connection."""
+    from_proxy = f"oifname @ingress ct original ip daddr {node.proxy_address}"
     return f"""
 table ip {FABRIC_TABLE} {{
   map vips {{ type ifname . ipv4_addr : verdict; }}
   map frontends {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
+  map proxied {{ type ipv4_addr . inet_service : ipv4_addr . inet_service; }}
   map peers {{ type ifname . ether_addr : mark; }}
   map arrivals {{ type ipv4_addr : ipv4_addr; }}
   set subnets {{ type ifname . ipv4_addr; flags interval; }}
@@ -64,12 +66,13 @@ table ip {FABRIC_TABLE} {{
     ct direction reply ct mark != 0 meta mark set ct mark
   }}
   chain {TO_HOST} {{
-    meta l4proto {{ tcp, udp }} dnat to {host_address}
+    meta l4proto {{ tcp, udp }} dnat to {node.host_address}
   }}
   chain translate {{
     type nat hook prerouting priority -100; policy accept;
     iifname . ip daddr vmap @vips
     iifname "{TRANSIT}" ip daddr . meta l4proto . th dport vmap @frontends
+    iifname "{TRANSIT}" dnat ip to ip daddr . tcp dport map @proxied
     iifname @ingress ct mark != 0 dnat to ip daddr map @arrivals
   }}
   chain guard {{
@@ -92,8 +95,9 @@ table ip {FABRIC_TABLE} {{
   chain hide {{
     type nat hook postrouting priority 100; policy accept;
     ct status dnat oifname . ip saddr . ip daddr @own masquerade
+    {from_proxy} oifname . ip daddr . ip daddr != @own snat to {node.proxy_source}
     ct mark != 0 oifname . ip saddr @subnets masquerade
-    oifname "{TRANSIT}" ip saddr != {fabric_address} masquerade
+    oifname "{TRANSIT}" ip saddr != {node.fabric_address} masquerade
   }}
 }}
 """

@@ -37,6 +37,8 @@ class WorkerOptions:
     drain_delay: float = 1.0
     """Maximum delay between a task's removal from the load balancers and its stop signal. It lets other nodes update
     their tables and clients receive their responses. There is no delay if no other node sends to the task."""
+    proxy_drain_delay: float = 5.0
+    """Replaces `drain_delay` for a task behind the proxy, to let it finish the requests that it has."""
     lookup_time: float = 0.1
     """Time allowed for a client that resolved the task's address just before its removal to connect."""
     resync_interval: float = 60.0
@@ -79,6 +81,7 @@ class Dependencies:
             volumes=tuple(self.volumes.values()),
             networks=tuple(self.tables.networks.values()),
             ingress=self.tables.ingress,
+            proxy=self.tables.proxy if self.tables.proxy.services else None,
         )
 
 

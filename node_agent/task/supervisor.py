@@ -224,7 +224,13 @@ class Supervisor:
     async def _prepare(self) -> None:
         self._set(TaskState.PREPARING, message="preparing")
         image = await self._prepare_launch()
-        self._set(TaskState.READY, message="prepared", image_id=image.id, image_volumes=tuple(image.volumes))
+        self._set(
+            TaskState.READY,
+            message="prepared",
+            image_id=image.id,
+            image_volumes=tuple(image.volumes),
+            image_ports=image.tcp_ports,
+        )
 
     async def _prepare_launch(self) -> ImageConfig:
         """Set up everything needed to create the container, and return its image. Safe to repeat."""
@@ -561,12 +567,14 @@ class Supervisor:
 
     async def _drain(self, waiter: asyncio.Future[Exit]) -> None:
         """If other nodes may be sending traffic to the task, give them time to stop and the task time to respond."""
-        if self.status.state != TaskState.RUNNING or not self._dependencies.tables.reached_from(
-            self.task, besides=self._node.id
-        ):
+        tables = self._dependencies.tables
+        proxied = tables.behind_proxy(self.task)
+        reached = proxied or tables.reached_from(self.task, besides=self._node.id)
+        if self.status.state != TaskState.RUNNING or not reached:
             return
+        delay = self._options.proxy_drain_delay if proxied else self._options.drain_delay
         async with run_concurrently(self._quiet()) as (quiet,):
-            await until_first(waiter, quiet, timeout=self._options.drain_delay)
+            await until_first(waiter, quiet, timeout=delay)
 
     async def _quiet(self) -> None:
         """Wait until no node sends traffic to the task and no client is waiting for a response."""

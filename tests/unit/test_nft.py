@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from node_agent.network import nft
+from node_agent.network.plan.addresses import Node
 from node_agent.network.plan.rules import Ruleset
 
 A = Ruleset(
@@ -62,7 +63,19 @@ def test_replacing_a_table_is_one_transaction() -> None:
 
 
 @pytest.mark.parametrize(
-    "text", [nft.fabric_base("169.254.1.2", "169.254.1.1"), nft.host_base("pyswarm_x", "x-up", "169.254.1.1")]
+    "text",
+    [
+        nft.fabric_base(
+            Node(
+                id="n",
+                addr="192.0.2.1",
+                underlay_mtu=1500,
+                host_address="169.254.1.1",
+                fabric_address="169.254.1.2",
+            )
+        ),
+        nft.host_base("pyswarm_x", "x-up", "169.254.1.1"),
+    ],
 )
 def test_bases_are_whole(text: str) -> None:
     assert text.count("{") == text.count("}")

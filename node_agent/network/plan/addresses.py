@@ -36,6 +36,17 @@ class Node:
     def fabric_address6(self) -> str:
         return transit6(self.fabric_address)
 
+    @property
+    def proxy_address(self) -> str:
+        """The transit address on which the proxy reaches tasks."""
+        return f"{self.fabric_address.rpartition('.')[0]}.254"
+
+    @property
+    def proxy_source(self) -> str:
+        """The address from which the proxy reaches tasks on other nodes. The transit's is the same on every node, so
+        two proxies' connections to one task could be mistaken for each other."""
+        return str(ipaddress.IPv4Address(node_key(self.addr)))
+
     def bound_address(self, index: int) -> str:
         """Return the transit address that represents the `index`-th host address with ports bound specifically to
         it."""

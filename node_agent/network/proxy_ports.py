@@ -1,0 +1,33 @@
+"""Keeps the proxy's private ports in a file, because the proxy goes on using them while the agent restarts."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.network.plan.proxy_ports import Endpoint, assign
+
+
+class ProxyPorts:
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self.ports: Mapping[Endpoint, int] = {}
+
+    def load(self) -> None:
+        with suppress(FileNotFoundError, ValueError):
+            self.ports = {
+                (address, port): private for address, port, private in json.loads(self._path.read_text())
+            }
+
+    def keep(self, endpoints: Collection[Endpoint]) -> None:
+        """Give exactly these endpoints a private port."""
+        ports = assign(self.ports, endpoints)
+        if not ports:
+            self._path.unlink(missing_ok=True)
+        elif ports != self.ports:
+            fresh = self._path.with_suffix(".new")
+            fresh.write_text(json.dumps([(*endpoint, private) for endpoint, private in ports.items()]))
+            fresh.replace(self._path)
+        self.ports = ports

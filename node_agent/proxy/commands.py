@@ -1,0 +1,77 @@
+"""Computes the runtime API commands that take a running HAProxy from one layout to the next. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from node_agent.proxy.config import CERTIFICATES
+from node_agent.proxy.layout import Backend, Certificate, Layout, Server, server_name
+
+
+class Command(NamedTuple):
+    """HAProxy reports errors only as text, so each command comes with a part of the response that means success."""
+
+    line: str
+    success: str = ""
+    """"" if the response must be empty."""
+    payload: str = ""
+
+    def succeeded(self, response: str) -> bool:
+        return self.success in response if self.success else not response.strip()
+
+
+def commands(old: Layout, new: Layout) -> list[Command]:
+    """Return the commands in an order that leaves no gap: what is new is ready before what it replaces goes. Both
+    layouts must be of the same configuration (`layout.refitted`)."""
+    slots = [each for pair in zip(old.backends, new.backends, strict=True) for each in _changed_slots(*pair)]
+    old_maps, new_maps = old.maps(), new.maps()
+    return [
+        *_new_certificates(old.certificates, new.certificates),
+        *(command for name, was, now in slots if now is not None for command in _serve(name, was, now)),
+        *(command for name in new_maps for command in _change_map(name, old_maps[name], new_maps[name])),
+        *(Command(f"set server {name} state maint") for name, _, now in slots if now is None),
+        *_old_certificates(old.certificates, new.certificates),
+    ]
+
+
+def _changed_slots(old: Backend, new: Backend) -> Iterator[tuple[str, Server | None, Server | None]]:
+    for slot, (was, now) in enumerate(zip(old.slots, new.slots, strict=True) if old is not new else ()):
+        if was != now:
+            yield f"{new.name}/{server_name(slot)}", was, now
+
+
+def _serve(name: str, was: Server | None, now: Server) -> Iterator[Command]:
+    yield Command(f"set server {name} weight {now.weight}")
+    if was is None:
+        address, port = now.endpoint
+        yield Command(f"set server {name} addr {address} port {port}", "by 'stats socket command'")
+        yield Command(f"set server {name} state ready")
+
+
+def _change_map(name: str, old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[Command]:
+    for key, value in new.items():
+        if old.get(key) != value:
+            yield Command(f"{'set' if key in old else 'add'} map {name} {key} {value}")
+    yield from (Command(f"del map {name} {key}") for key in old if key not in new)
+
+
+def _new_certificates(old: Mapping[str, Certificate], new: Mapping[str, Certificate]) -> Iterator[Command]:
+    for name, certificate in new.items():
+        if old.get(name) == certificate:
+            continue
+        if name not in old:
+            yield Command(f"new ssl cert {name}", "New empty certificate store")
+        yield Command(f"set ssl cert {name}", "Transaction created", certificate.pem)
+        yield Command(f"commit ssl cert {name}", "Success!")
+        if name not in old:
+            yield Command(
+                f"add ssl crt-list {CERTIFICATES}", "Success!", f"{name} {' '.join(certificate.names)}\n"
+            )
+
+
+def _old_certificates(old: Mapping[str, Certificate], new: Mapping[str, Certificate]) -> Iterator[Command]:
+    for name in old:
+        if name not in new:
+            yield Command(f"del ssl crt-list {CERTIFICATES} {name}", "deleted in crtlist")
+            yield Command(f"del ssl cert {name}", "deleted!")

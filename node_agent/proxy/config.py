@@ -1,0 +1,176 @@
+"""Renders a layout as HAProxy's configuration files, for versions 2.6 to 3.0. Pure.
+
+File names are relative to the proxy's directory, in which HAProxy is started."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from node_agent.proxy import rules
+from node_agent.proxy.layout import Backend, Layout, server_name
+from pyswarm.validation.domains import MAX_TIMEOUT
+
+CONFIG = "haproxy.cfg"
+CERTIFICATES = "certificates.list"
+JAIL = "jail"
+"""The directory that HAProxy confines itself to."""
+FRONTEND = "web"
+HOLD_SECONDS = 10
+"""How long a request waits for a task while its service has none. It is also the number of retries."""
+
+_CLOSED_PORT = "127.0.0.1:1"
+_LOG_FORMAT = (
+    '{"time":%Ts.%ms,"client":"%ci","route":"%[var(txn.route),json(utf8s)]","host":"%[var(txn.host),json(utf8s)]",'
+    '"method":"%[capture.req.method,json(utf8s)]","path":"%[var(txn.uri),json(utf8s)]","protocol":"%HV",'
+    '"status":%ST,"bytes":%B,"ms":%Ta}'
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Process:
+    """The settings of one HAProxy process that do not depend on the routes."""
+
+    http: tuple[str, ...]
+    """The `bind` addresses for HTTP; empty if another program has the port."""
+    https: tuple[str, ...]
+    socket: str
+    """The path of its runtime API."""
+    user: str
+    group: str
+    log_descriptor: int
+
+
+def files(layout: Layout, process: Process) -> dict[str, str]:
+    """Return the content of every file that HAProxy reads, by name."""
+    certificates = sorted(layout.certificates.items())
+    return {
+        CONFIG: "\n".join(_sections(layout, process)),
+        CERTIFICATES: "".join(f"{name} {' '.join(each.names)}\n" for name, each in certificates),
+        **{name: each.pem for name, each in certificates},
+        **{
+            name: "".join(f"{key} {value}\n" for key, value in sorted(entries.items()))
+            for name, entries in layout.maps().items()
+        },
+    }
+
+
+def _sections(layout: Layout, process: Process) -> Iterator[str]:
+    yield _global(process)
+    yield _frontend(process, max(backend.options.timeout for backend in layout.backends))
+    yield from _handover()
+    for users in sorted({backend.options.users for backend in layout.backends if backend.options.users}):
+        lines = (f"user {name} password {rules.quoted(password)}" for name, password in users)
+        yield _section(f"userlist {rules.userlist_name(users)}", *lines)
+    yield from map(_backend, layout.backends)
+
+
+def _section(head: str, *lines: str) -> str:
+    return "".join((f"{head}\n", *(f"  {line}\n" for line in lines)))
+
+
+def _global(process: Process) -> str:
+    return f"""global
+  user {process.user}
+  group {process.group}
+  chroot {JAIL}
+  stats socket unix@{process.socket} mode 600 level admin expose-fd listeners
+  log fd@{process.log_descriptor} len 8192 format raw local0 info
+  noreuseport
+  fd-hard-limit 131072
+  hard-stop-after 1h
+  tune.bufsize 32768
+  tune.maxrewrite 6144
+  ssl-load-extra-files none
+  ssl-default-bind-options ssl-min-ver TLSv1.2
+  ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
+
+defaults
+  mode http
+  balance roundrobin
+  timeout connect 2s
+  timeout http-request 30s
+  timeout http-keep-alive 60s
+  timeout client-fin 30s
+  timeout tunnel 1h
+  retries {HOLD_SECONDS}
+  retry-on conn-failure empty-response
+  option redispatch 1
+  option idle-close-on-response
+"""
+
+
+def _frontend(process: Process, timeout: float) -> str:
+    tls = f"ssl crt-list {CERTIFICATES} strict-sni alpn h2,http/1.1"
+    challenge = f"path,bytes({len(rules.CHALLENGE_PATH)}),map(challenges.map)"
+    unusual = "{ path_sub % // /. }"
+    key = "concat(,txn.path,/)"
+    return _section(
+        f"frontend {FRONTEND}",
+        *(f"bind {address} name http" for address in process.http),
+        *(f"bind {address} name https {tls}" for address in process.https),
+        *(f"bind unix@{JAIL}/{name}.sock name {name} mode 666 accept-proxy" for name in ("http", "https")),
+        f"timeout client {timeout * 1000:.0f}",
+        "log global",
+        "option dontlognull",
+        f"log-format '{_LOG_FORMAT}'",
+        "# After a reload, this process no longer learns of new tasks. Its successor serves the next requests.",
+        "http-request set-log-level silent if { stopping }",
+        "http-request set-var-fmt(txn.backend) handover_%[so_name]_%[fc_http_major] if { stopping }",
+        "http-request allow if { var(txn.backend) -m found }",
+        "http-request set-var(txn.host) req.fhdr(host),field(1,:/),lower,rtrim(.)",
+        "http-request set-var(txn.uri) pathq",
+        f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
+        f"if {{ path_beg {rules.CHALLENGE_PATH} }} {{ {challenge} -m found }}",
+        "# Route by the path as a server would read it, or /%61dmin would avoid the rules of /admin.",
+        "http-request set-var(txn.path) path",
+        f"http-request set-var(txn.path) path,url_dec,regsub(//+,/,g) if {unusual}",
+        f"http-request deny deny_status 400 if {unusual} !{{ path,url_dec,concat(/) -m found }}",
+        f"http-request deny deny_status 400 if {unusual} {{ var(txn.path),concat(/) -m sub /./ /../ }}",
+        f"http-request set-var(txn.backend) var(txn.host),{key},map_beg(routes.map)",
+        f"http-request set-var(txn.backend) var(txn.host),regsub(^[^.]+,*),{key},map_beg(routes.map) "
+        "if !{ var(txn.backend) -m found }",
+        'http-request return status 404 content-type text/plain string "No service has this address.\\n" '
+        "if !{ var(txn.backend) -m found }",
+        "http-request set-var(txn.route) var(txn.backend),map(names.map)",
+        "http-request del-header Forwarded",
+        "http-request del-header X-Forwarded-Prefix",
+        "http-request del-header X-Forwarded-Port",
+        "http-request set-header X-Forwarded-For %[src]",
+        "http-request set-header X-Real-IP %[src]",
+        "http-request set-header X-Forwarded-Proto %[so_name]",
+        "http-request set-header X-Forwarded-Host %[req.fhdr(host)]",
+        "use_backend %[var(txn.backend)]",
+    )
+
+
+def _handover() -> Iterator[str]:
+    """Yield the backends that lead to the newest process, by scheme and HTTP version."""
+    for scheme in ("http", "https"):
+        for version in (1, 2):
+            yield _section(
+                f"backend handover_{scheme}_{version}",
+                "retry-on conn-failure",
+                "http-reuse never",
+                "option http-server-close",
+                f"timeout server {MAX_TIMEOUT:.0f}s",
+                f"server newest unix@/{scheme}.sock send-proxy-v2 proto h{version}",
+            )
+
+
+def _backend(backend: Backend) -> str:
+    servers = (
+        f"server {server_name(slot)} {server.endpoint[0]}:{server.endpoint[1]} weight {server.weight}"
+        if server is not None
+        else f"server {server_name(slot)} {_CLOSED_PORT} disabled"
+        for slot, server in enumerate(backend.slots)
+    )
+    return _section(
+        f"backend {backend.name}",
+        f"timeout server {backend.options.timeout * 1000:.0f}",
+        "http-request disable-l7-retry if !{ method GET HEAD OPTIONS PUT DELETE }",
+        *backend.options.lines,
+        *servers,
+        # Without a task, connecting here is refused, and HAProxy looks for a server again a second later.
+        f"server hold {_CLOSED_PORT} backup",
+    )

@@ -1,0 +1,175 @@
+"""Brings HAProxy in line with the managers' table, and reports on it. All calls block, and come one at a time."""
+
+from __future__ import annotations
+
+import logging
+import os
+import ssl
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from node_agent.network import port_owners
+from node_agent.proxy import layout
+from node_agent.proxy.commands import commands
+from node_agent.proxy.config import FRONTEND
+from node_agent.proxy.haproxy import HAProxy
+from node_agent.proxy.layout import Backend, Certificate, Endpoint, Layout, Site
+from node_agent.proxy.traffic import Traffic
+from pyswarm.errors import MissingProgram, Unavailable
+from pyswarm.objects import ProxyCertificate, ProxyReport, ProxyService, ProxyTable, Reason
+from pyswarm.specs import PortConfig
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason
+
+_log = logging.getLogger(__name__)
+_FEW = 20
+"""Up to this many backends, counters are read per backend instead of all at once."""
+
+
+class Driver:
+    """Changes HAProxy through its runtime API where possible, and reloads it otherwise."""
+
+    def __init__(self, haproxy: HAProxy) -> None:
+        self._haproxy = haproxy
+        self._layout: Layout | None = None
+        """What the running process has; None if that is unknown, as it is after an agent restart."""
+        self._held: dict[int, Reason] = {}
+        """The ports that other programs have."""
+        self._failure: Reason | None = None
+        self._unusable: list[str] = []
+        """The problems with certificates and password files."""
+        self._sites: dict[str, tuple[ProxyService, list[Site], list[str]]] = {}
+        self._certificates: dict[ProxyCertificate, tuple[str, Certificate] | None] = {}
+        self._traffic = Traffic()
+        self._totals = ""
+        """The frontend's counters at the last reading."""
+
+    @property
+    def needs_retry(self) -> bool:
+        return bool(self._held or self._failure)
+
+    def apply(self, table: ProxyTable, reach: Mapping[Endpoint, Endpoint]) -> None:
+        """Make HAProxy serve the table. A failure becomes part of the report. `reach` maps the tasks' endpoints to
+        where the proxy connects, and must not change for an endpoint that stays in the table."""
+        self._unusable, self._failure = [], None
+        sites = self._plan_sites(table.services, reach)
+        wanted = Layout((), self._usable(table.certificates), layout.challenge_answers(table.challenges))
+        try:
+            if not sites:
+                self.stop()
+            elif self._ports_changed() or not self._change(wanted, sites):
+                self._reload(replace(wanted, backends=layout.new_backends(sites)))
+        except MissingProgram:
+            self._failure = reason(Code.PROXY_NOT_INSTALLED)
+        except (Unavailable, OSError) as error:
+            self._failure = reason(Code.PROXY_FAILED, detail=error)
+        self._traffic.keep(self._layout or Layout())
+
+    def stop(self) -> None:
+        self._haproxy.stop()
+        self._layout, self._held = None, {}
+
+    def _plan_sites(self, services: Iterable[ProxyService], reach: Mapping[Endpoint, Endpoint]) -> list[Site]:
+        """Return all sites, planning only those of the services that have changed."""
+        known, self._sites = self._sites, {}
+        for service in services:
+            planned = known.get(service.service_id)
+            if planned is None or planned[0] is not service:
+                planned = (service, *layout.sites_of(service, reach))
+            self._sites[service.service_id] = planned
+            self._unusable += planned[2]
+        return [site for _, sites, _ in self._sites.values() for site in sites]
+
+    def _usable(self, certificates: Iterable[ProxyCertificate]) -> dict[str, Certificate]:
+        """Return the certificates' files. One that cannot be loaded is left out, or HAProxy would not start at all."""
+        known = self._certificates
+        self._certificates = {each: known[each] if each in known else _checked(each) for each in certificates}
+        self._unusable += [
+            f"the certificate for {', '.join(each.names)} is invalid, too weak, or does not match its key"
+            for each, file in self._certificates.items()
+            if file is None
+        ]
+        return dict(filter(None, self._certificates.values()))
+
+    def _ports_changed(self) -> bool:
+        """Check which ports other programs have, unless HAProxy is known to have both."""
+        if self._layout is not None and not self._held and self._haproxy.pid:
+            return False
+        before = self._held
+        self._held = {port: before.get(port) or _held(port) for port in sorted(self._haproxy.held_ports())}
+        return self._held.keys() != before.keys()
+
+    def _change(self, wanted: Layout, sites: Sequence[Site]) -> bool:
+        """Change the running process. Returns False if it has to be reloaded instead."""
+        old = self._layout if self._haproxy.pid else None
+        backends = layout.refitted(old.backends, sites) if old is not None else None
+        if old is None or backends is None:
+            return False
+        new = replace(wanted, backends=backends)
+        try:
+            self._count([was for was, now in zip(old.backends, backends, strict=True) if was is not now])
+            self._layout = None
+            for command in commands(old, new):
+                self._haproxy.run(command)
+        except (Unavailable, OSError) as error:
+            _log.info("reloading the proxy, which could not be changed while it runs: %s", error)
+            return False
+        self._layout = new
+        return True
+
+    def _reload(self, new: Layout) -> None:
+        if len(self._held) == 2:
+            self._layout = None
+            return
+        self.count()
+        self._haproxy.start(new, self._held.keys())
+        self._layout = new
+        self._traffic.restart()
+
+    def count(self) -> None:
+        """Read HAProxy's counters, if there was any traffic."""
+        if self._layout is None:
+            return
+        try:
+            totals = self._haproxy.ask(f"show stat {FRONTEND} 1 -1")
+            if totals != self._totals:
+                self._count(self._layout.backends)
+                self._totals = totals
+        except OSError as error:
+            _log.debug("cannot read the proxy's counters: %s", error)
+
+    def _count(self, backends: Sequence[Backend]) -> None:
+        if len(backends) > _FEW:
+            self._traffic.add(backends, self._haproxy.ask("show stat -1 6 -1"))
+            return
+        for backend in backends:
+            self._traffic.add([backend], self._haproxy.ask(f"show stat {backend.name} 6 -1"))
+
+    def report(self) -> ProxyReport:
+        serves_http = self._haproxy.http_port not in self._held
+        unusable = (reason(Code.PROXY_FAILED, detail=text) for text in self._unusable)
+        return ProxyReport(
+            challenges=tuple(self._layout.challenges) if self._layout is not None and serves_http else (),
+            problems=tuple(filter(None, (self._failure, *self._held.values(), *unusable))),
+            routes=self._traffic.routes,
+            tasks=self._traffic.tasks,
+        )
+
+
+def _held(port: int) -> Reason:
+    holder = port_owners.who(PortConfig(target_port=port, published_port=port))
+    return reason(Code.PROXY_PORT_HELD, port=port, holder=holder)
+
+
+def _checked(certificate: ProxyCertificate) -> tuple[str, Certificate] | None:
+    """Return the certificate's file, or None if OpenSSL refuses it."""
+    name, file = layout.certificate_file(certificate)
+    with os.fdopen(os.memfd_create("certificate"), "w") as memory:
+        memory.write(file.pem)
+        memory.flush()
+        try:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(f"/proc/self/fd/{memory.fileno()}", password="")
+        except ssl.SSLError:
+            return None
+    return name, file

@@ -1,0 +1,202 @@
+"""Starts, reloads and stops this node's HAProxy, and talks to its runtime API. All calls block.
+
+HAProxy runs as a daemon, so it outlives the agent. Each start is a numbered generation with its own pid file and
+socket. A new one takes the listening sockets from the previous one, which exits when its connections have ended."""
+
+from __future__ import annotations
+
+import errno
+import grp
+import os
+import pwd
+import select
+import shutil
+import signal
+import socket
+import subprocess
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.proxy import config
+from node_agent.proxy.commands import Command
+from node_agent.proxy.layout import Layout
+from node_agent.runtime.processes import read_pid, read_text
+from pyswarm.errors import MissingProgram, Unavailable
+
+START_TIMEOUT = 120.0
+TIMEOUT = 10.0
+"""Seconds allowed for a command's response, and for a killed process to exit."""
+_SEARCH_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
+
+
+class HAProxy:
+    """The HAProxy processes of one agent."""
+
+    def __init__(self, directory: Path, access_log: Path, http_port: int, https_port: int) -> None:
+        """`directory` gets private keys, so it must be on the tmpfs."""
+        self._directory = directory
+        self._access_log = access_log
+        self.http_port, self.https_port = http_port, https_port
+        self._generation = max(self._generations(), default=0)
+
+    # ------------------------------------------------------------------------------------ processes
+
+    def _generations(self) -> list[int]:
+        return [int(path.stem) for path in self._directory.glob("*.pid")]
+
+    def _file(self, generation: int, suffix: str) -> Path:
+        return self._directory / f"{generation}.{suffix}"
+
+    def _pid(self, generation: int) -> int:
+        """Return a generation's pid, or 0 if it has exited. A reused pid has another root directory."""
+        pid = read_pid(read_text(self._file(generation, "pid")))
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if pid and Path(f"/proc/{pid}/root").samefile(self._directory / config.JAIL):
+                return pid
+        return 0
+
+    @property
+    def pid(self) -> int:
+        """The pid of the process that accepts connections, or 0."""
+        return self._pid(self._generation)
+
+    def ports(self) -> set[int]:
+        """Return the ports that it listens on."""
+        return set(map(int, read_text(self._file(self._generation, "ports")).split())) if self.pid else set()
+
+    def held_ports(self) -> set[int]:
+        """Return those of its ports that another program has."""
+        return {port for port in {self.http_port, self.https_port} - self.ports() if _in_use(port)}
+
+    def start(self, layout: Layout, held: Collection[int]) -> None:
+        """Start a process that replaces the running one, without the `held` ports. Raises MissingProgram, or
+        Unavailable with HAProxy's complaint; the running process then continues."""
+        program = shutil.which("haproxy") or shutil.which("haproxy", path=_SEARCH_PATH)
+        if program is None:
+            raise MissingProgram("haproxy", "haproxy")
+        generation, previous = self._generation + 1, self.pid
+        argv = [program, "-D", "-f", config.CONFIG, "-p", f"{generation}.pid"]
+        if previous:
+            argv += ["-x", f"{self._generation}.sock", "-sf", str(previous)]
+        self._access_log.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with self._access_log.open("ab") as log:
+            self._write(layout, generation, held, log.fileno())
+            try:
+                _run(argv, self._directory, log.fileno())
+            except Unavailable:
+                self._forget(generation)
+                raise
+        self._generation = generation
+        for older in self._generations():
+            if older != generation and not self._pid(older):
+                self._forget(older)
+
+    def _write(self, layout: Layout, generation: int, held: Collection[int], log: int) -> None:
+        self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        shutil.rmtree(self._directory / "certs", ignore_errors=True)
+        (self._directory / "certs").mkdir()
+        (self._directory / config.JAIL).mkdir(exist_ok=True)
+        (self._directory / config.JAIL).chmod(0o711)
+        user, group = _account()
+        http, https = (() if port in held else _binds(port) for port in (self.http_port, self.https_port))
+        process = config.Process(
+            http=http, https=https, socket=f"{generation}.sock", user=user, group=group, log_descriptor=log
+        )
+        for name, text in config.files(layout, process).items():
+            (self._directory / name).write_text(text)
+        ports = (str(port) for port in (self.http_port, self.https_port) if port not in held)
+        self._file(generation, "ports").write_text(" ".join(ports))
+
+    def _forget(self, generation: int) -> None:
+        for suffix in ("pid", "sock", "ports"):
+            self._file(generation, suffix).unlink(missing_ok=True)
+
+    def stop(self) -> None:
+        """End all processes and their connections, and delete their files."""
+        for pid in filter(None, map(self._pid, self._generations())):
+            with suppress(ProcessLookupError):
+                _kill(pid)
+        shutil.rmtree(self._directory, ignore_errors=True)
+
+    # ------------------------------------------------------------------------------------ the runtime API
+
+    def ask(self, line: str, payload: str = "") -> str:
+        """Send a command and return the response. Raises OSError."""
+        with socket.socket(socket.AF_UNIX) as stream:
+            stream.settimeout(TIMEOUT)
+            directory = os.open(self._directory, os.O_PATH | os.O_CLOEXEC)
+            try:  # the path of a socket is limited to 107 bytes
+                stream.connect(f"/proc/self/fd/{directory}/{self._generation}.sock")
+            finally:
+                os.close(directory)
+            stream.sendall((f"{line} <<\n{payload}\n" if payload else f"{line}\n").encode())
+            return b"".join(iter(lambda: stream.recv(1 << 16), b"")).decode(errors="replace")
+
+    def run(self, command: Command) -> None:
+        """Run a command. Raises Unavailable if HAProxy refuses it."""
+        response = self.ask(command.line, command.payload)
+        if not command.succeeded(response):
+            raise Unavailable(f"HAProxy refused `{command.line}`: {response.strip()}")
+
+
+def _run(argv: list[str], directory: Path, log: int) -> None:
+    try:
+        done = subprocess.run(
+            argv,
+            cwd=directory,
+            env={},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            pass_fds=(log,),
+            timeout=START_TIMEOUT,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise Unavailable(f"HAProxy did not start within {START_TIMEOUT:.0f} s") from None
+    if done.returncode:
+        alerts = (line.partition(" : ")[2] for line in done.stderr.splitlines() if line.startswith("[ALERT]"))
+        raise Unavailable(f"HAProxy did not start: {next(alerts, f'exit code {done.returncode}')}")
+
+
+def _kill(pid: int) -> None:
+    descriptor = os.pidfd_open(pid)
+    try:
+        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+        exit_ = select.poll()
+        exit_.register(descriptor, select.POLLIN)
+        exit_.poll(TIMEOUT * 1000)
+    finally:
+        os.close(descriptor)
+
+
+def _account() -> tuple[str, str]:
+    """Return the user and group to run as: the package's own, or `nobody`."""
+    try:
+        user = pwd.getpwnam("haproxy")
+    except KeyError:
+        user = pwd.getpwnam("nobody")
+    return user.pw_name, grp.getgrgid(user.pw_gid).gr_name
+
+
+def _binds(port: int) -> tuple[str, ...]:
+    """Return the `bind` addresses of a port. IPv6 has its own socket, so that IPv4 clients keep their plain address."""
+    try:
+        socket.socket(socket.AF_INET6).close()
+    except OSError:
+        return (f"0.0.0.0:{port}",)
+    return f"0.0.0.0:{port}", f":::{port} v6only"
+
+
+def _in_use(port: int) -> bool:
+    for family in (socket.AF_INET, socket.AF_INET6):
+        try:
+            with socket.socket(family) as probe:
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                probe.bind(("", port))
+        except OSError as error:
+            if error.errno == errno.EADDRINUSE:
+                return True
+    return False

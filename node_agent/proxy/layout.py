@@ -1,0 +1,219 @@
+"""Places routes in HAProxy's backends, and tasks in their servers. Pure.
+
+A running HAProxy cannot safely get new backends or servers, so each configuration has spare ones. A change that fits
+into them needs no reload."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from node_agent.proxy import rules
+from node_agent.proxy.rules import Options
+from pyswarm.errors import Invalid
+from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget
+from pyswarm.specs import Route
+from pyswarm.validation.domains import basic_auth_users
+
+SPARE_BACKENDS = 16
+LEAST_SERVERS = 4
+DEFAULT_OPTIONS = rules.options(Route(host=""), {})
+_TOKEN = re.compile(r"[A-Za-z0-9_.-]+")
+
+Endpoint = tuple[str, int]
+"""An IP address and a port."""
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """A task, and where the proxy connects to reach it."""
+
+    task_id: str
+    endpoint: Endpoint
+    weight: int
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """A route with everything that its backend needs."""
+
+    service_id: str
+    route: Route
+    options: Options
+    servers: tuple[Server, ...]
+
+    @property
+    def key(self) -> str:
+        """Return its key in the route map. The final `/` keeps `/api` from matching `/apix`."""
+        return f"{self.route.address}/"
+
+
+@dataclass(frozen=True, slots=True)
+class Backend:
+    name: str
+    options: Options
+    slots: tuple[Server | None, ...]
+    """The servers `s1`, `s2` and so on; None if unused."""
+    site: Site | None = None
+    """None for a spare backend."""
+    next_slot: int = 0
+    """Where the search for a free slot starts. Slots are used in turn, so that the connections of a slot's previous
+    task have ended by the time it gets another."""
+
+
+@dataclass(frozen=True, slots=True)
+class Certificate:
+    names: tuple[str, ...]
+    pem: str
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """The whole state of a running HAProxy."""
+
+    backends: tuple[Backend, ...] = ()
+    certificates: Mapping[str, Certificate] = field(default_factory=dict[str, Certificate])
+    """By file name."""
+    challenges: Mapping[str, str] = field(default_factory=dict[str, str])
+
+    def maps(self) -> dict[str, Mapping[str, str]]:
+        """Return the entries of HAProxy's maps, by file name."""
+        return {
+            "routes.map": {each.site.key: each.name for each in self.backends if each.site is not None},
+            "names.map": {
+                b.name: f"{b.site.service_id}@{b.site.route.address}" for b in self.backends if b.site
+            },
+            "challenges.map": self.challenges,
+            rules.STICKY_MAP: dict(entry for each in self.backends for entry in _cookies(each)),
+        }
+
+
+def server_name(slot: int) -> str:
+    return f"s{slot + 1}"
+
+
+def _cookies(backend: Backend) -> Iterator[tuple[str, str]]:
+    for slot, server in enumerate(backend.slots if backend.site and backend.site.route.sticky else ()):
+        if server is not None:
+            cookie = rules.digest(server.task_id)
+            yield f"{cookie}@{backend.name}", server_name(slot)
+            yield f"{server_name(slot)}@{backend.name}", cookie
+
+
+# ------------------------------------------------------------------------------------ from the managers' table
+
+
+def task_endpoint(route: Route, target: ProxyTarget) -> Endpoint:
+    return target.address, route.port or target.port
+
+
+def task_endpoints(services: Iterable[ProxyService]) -> set[Endpoint]:
+    """Return the addresses and ports of all tasks that the proxy must reach."""
+    return {task_endpoint(r, target) for each in services for r in each.routes for target in each.targets}
+
+
+def sites_of(service: ProxyService, reach: Mapping[Endpoint, Endpoint]) -> tuple[list[Site], list[str]]:
+    """Return a service's sites, and the problems with its password files. A route with such a problem admits nobody.
+    `reach` maps each of `task_endpoints` to where the proxy connects."""
+    users: dict[str, Mapping[str, str]] = {}
+    problems: list[str] = []
+    for secret in service.secrets:
+        try:
+            users[secret.spec.name] = basic_auth_users(secret.spec.data)
+        except Invalid as error:
+            problems.append(f"secret {secret.spec.name} of service {service.name}: {error}")
+    sites = [
+        Site(
+            service.service_id,
+            route,
+            rules.options(route, users.get(route.basic_auth, {})),
+            tuple(Server(t.task_id, reach[task_endpoint(route, t)], t.weight) for t in service.targets),
+        )
+        for route in service.routes
+    ]
+    return sites, problems
+
+
+def certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate]:
+    """Return a certificate's file name and content, without empty lines, which would end a runtime API payload."""
+    text = f"{certificate.chain}\n{certificate.key.decode(errors='replace')}"
+    pem = "".join(f"{line.strip()}\n" for line in text.splitlines() if line.strip())
+    name = rules.digest(" ".join((certificate.id, *certificate.names)))
+    return f"certs/{name}.pem", Certificate(certificate.names, pem)
+
+
+def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:
+    """Return the answers by token. Both come from a CA, so any that is not base64url is left out."""
+    return {c.token: c.answer for c in challenges if _TOKEN.fullmatch(c.token) and _TOKEN.fullmatch(c.answer)}
+
+
+# ------------------------------------------------------------------------------------ placing
+
+
+def _by_key(sites: Iterable[Site]) -> dict[str, Site]:
+    """Index the sites. If a rollback has given two services the same address, the first keeps it on every node."""
+    found: dict[str, Site] = {}
+    for site in sites:
+        found.setdefault(site.key, site)
+    return found
+
+
+def new_backends(sites: Iterable[Site]) -> tuple[Backend, ...]:
+    """Return the backends of a new configuration, with room for twice as many tasks and for more routes."""
+    wanted: list[Site | None] = [*_by_key(sites).values(), *[None] * SPARE_BACKENDS]
+    backends: list[Backend] = []
+    for number, site in enumerate(wanted, 1):
+        size = max(LEAST_SERVERS, 2 * len(site.servers) if site else 0)
+        backends.append(
+            _filled(Backend(f"b{number}", site.options if site else DEFAULT_OPTIONS, (None,) * size), site)
+        )
+    return tuple(backends)
+
+
+def refitted(backends: Sequence[Backend], sites: Iterable[Site]) -> tuple[Backend, ...] | None:
+    """Fit the sites into the backends of the running configuration. Returns None if that takes a reload."""
+    waiting = _by_key(sites)
+    placed: list[Backend] = []
+    spare = [position for position, backend in enumerate(backends) if backend.site is None]
+    for backend in backends:
+        site = waiting.get(backend.site.key) if backend.site is not None else None
+        stays = site is not None and _fits(backend, site)
+        placed.append(_filled(backend, waiting.pop(site.key) if site is not None and stays else None))
+    for site in waiting.values():
+        position = next((each for each in spare if _fits(placed[each], site)), None)
+        if position is None:
+            return None
+        spare.remove(position)
+        placed[position] = _filled(placed[position], site)
+    return tuple(placed)
+
+
+def _fits(backend: Backend, site: Site) -> bool:
+    if backend.site is site:
+        return True
+    # A new server takes a slot that is free now: the old ones keep serving until it is ready.
+    needed = {*map(_identity, site.servers), *map(_identity, filter(None, backend.slots))}
+    return backend.options == site.options and len(needed) <= len(backend.slots)
+
+
+def _identity(server: Server) -> tuple[str, Endpoint]:
+    return server.task_id, server.endpoint
+
+
+def _filled(backend: Backend, site: Site | None) -> Backend:
+    """Return the backend serving the site. Servers that it already has keep their slots."""
+    if backend.site == site:
+        return backend
+    new = {_identity(server): server for server in (site.servers if site is not None else ())}
+    slots = [new.pop(_identity(server), None) if server is not None else None for server in backend.slots]
+    next_slot = backend.next_slot
+    for server, slot in zip(new.values(), _free_slots(backend), strict=False):
+        slots[slot], next_slot = server, slot + 1
+    return replace(backend, slots=tuple(slots), site=site, next_slot=next_slot)
+
+
+def _free_slots(backend: Backend) -> Collection[int]:
+    size = len(backend.slots)
+    in_turn = ((backend.next_slot + step) % size for step in range(size))
+    return [slot for slot in in_turn if backend.slots[slot] is None]

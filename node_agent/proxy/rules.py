@@ -1,0 +1,112 @@
+"""Translates a route's options into the lines of its HAProxy backend. Pure.
+
+The managers have validated every field. Free text is also quoted here, so that it can only be data."""
+
+from __future__ import annotations
+
+import hashlib
+import ipaddress
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from pyswarm.specs import Route
+
+DEFAULT_TIMEOUT = 60.0
+CHALLENGE_PATH = "/.well-known/acme-challenge/"
+STICKY_MAP = "sticky.map"
+"""Maps `cookie@backend` to a server's name, and `server@backend` to its cookie."""
+_HTTPS = "{ so_name https }"
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """What a backend is configured with. Changing it takes a reload, so routes reuse backends with equal options."""
+
+    lines: tuple[str, ...]
+    users: tuple[tuple[str, str], ...] = ()
+    """The (name, password hash) pairs for basic authentication."""
+    timeout: float = DEFAULT_TIMEOUT
+
+
+def options(route: Route, users: Mapping[str, str]) -> Options:
+    """Return the options of a route's backend. `users` are those of its `basic_auth` secret."""
+    allowed = tuple(sorted(users.items()))
+    lines = (*_access(route, allowed), *_request(route), *_response(route), *_sticky(route))
+    return Options(lines, allowed, route.timeout or DEFAULT_TIMEOUT)
+
+
+def digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def userlist_name(users: tuple[tuple[str, str], ...]) -> str:
+    return f"users_{digest(repr(users))}"
+
+
+def quoted(text: str) -> str:
+    """Quote one word of the configuration. Nothing is interpreted between single quotes."""
+    return "'" + text.replace("'", "'\\''") + "'"
+
+
+def _literal(text: str) -> str:
+    """Quote text for a place where HAProxy also expands `%` expressions."""
+    return quoted(text.replace("%", "%%"))
+
+
+def _access(route: Route, users: tuple[tuple[str, str], ...]) -> Iterator[str]:
+    """Yield the rules that answer a request without asking a task."""
+    for entry in route.allow:
+        yield f"acl allowed src {ipaddress.ip_network(entry, strict=False)}"
+    if route.allow:
+        yield "http-request deny if !allowed"
+    if route.redirect:
+        yield f"http-request redirect code 308 location {_literal(route.redirect)}%[pathq]"
+    elif route.tls != "off" and route.https_redirect:
+        # A CA explains a 404 for an unknown token better than a redirect to a host that has no certificate yet.
+        yield f"http-request return status 404 if !{_HTTPS} {{ path_beg {CHALLENGE_PATH} }}"
+        yield f"http-request redirect code 308 scheme https if !{_HTTPS}"
+    if route.basic_auth:
+        known = f" if !{{ http_auth({userlist_name(users)}) }}" if users else ""
+        yield f"http-request auth realm {quoted(route.address)}{known}"
+    if route.max_body_size:
+        yield f"http-request deny deny_status 413 if {{ req.hdr_val(content-length) gt {route.max_body_size} }}"
+        unsized = "http-request return status 411 if !{ req.hdr(content-length) -m found }"
+        yield f"{unsized} {{ req.hdr(transfer-encoding) -m found }}"
+        yield f"{unsized} {{ fc_http_major 2 }} !{{ method GET HEAD OPTIONS DELETE CONNECT }}"
+
+
+def _request(route: Route) -> Iterator[str]:
+    if route.strip_prefix and route.path != "/":
+        segments = "/+[^/]+" * route.path.count("/")
+        yield f"http-request replace-path '^{segments}/?(.*)' '/\\1'"
+        yield f"http-request set-header X-Forwarded-Prefix {_literal(route.path)}"
+    yield from _headers("http-request", route.request_headers)
+    if route.protocol == "h2c":
+        yield "default-server proto h2"
+
+
+def _response(route: Route) -> Iterator[str]:
+    yield from _headers("http-after-response", route.response_headers)
+
+
+def _headers(phase: str, headers: Mapping[str, str]) -> Iterator[str]:
+    for name, value in sorted(headers.items()):
+        yield (
+            f"{phase} set-header {quoted(name)} {_literal(value)}"
+            if value
+            else f"{phase} del-header {quoted(name)}"
+        )
+
+
+def _sticky(route: Route) -> Iterator[str]:
+    """Yield the rules for sticky sessions. HAProxy's own cookies name a server, and each node has other servers for the
+    same tasks. This cookie names the task, so it holds on every node."""
+    if not route.sticky:
+        return
+    cookie = f"pyswarm_{digest(route.address)[:8]}"
+    look_up = f"concat(@,txn.backend),map({STICKY_MAP})"
+    yield f"http-request set-var(txn.server) req.cook({cookie}),{look_up}"
+    yield "use-server %[var(txn.server)] if { var(txn.server) -m found }"
+    secure = "; Secure" if route.tls != "off" and route.https_redirect else ""
+    value = f"{cookie}=%[srv_name,{look_up}]; Path=/; HttpOnly; SameSite=Lax{secure}"
+    yield f"http-response add-header Set-Cookie '{value}' if !{{ srv_name,strcmp(txn.server) eq 0 }}"

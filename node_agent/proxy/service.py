@@ -1,0 +1,145 @@
+"""Implements `ProxyPort`: keeps HAProxy running with the newest table, in the background of the agent."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from node_agent.proxy.driver import Driver
+from node_agent.proxy.haproxy import HAProxy
+from node_agent.proxy.layout import Endpoint, task_endpoints
+from node_agent.runtime import processes
+from pyswarm.clock import in_step
+from pyswarm.concurrency import first_result, unbroken, within
+from pyswarm.errors import PyswarmError
+from pyswarm.host import supervisor
+from pyswarm.objects import ProxyReport, ProxyTable
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
+
+_log = logging.getLogger(__name__)
+
+PERIOD = 2.0
+"""Seconds between readings of the counters, and between attempts after a failure."""
+SETTLE_TIMEOUT = 10.0
+RESTART_PAUSE = 0.1
+"""Seconds before a proxy that has exited is started again."""
+
+OpenTasks = Callable[[Collection[Endpoint]], Awaitable[Mapping[Endpoint, Endpoint]]]
+"""Makes exactly these task endpoints reachable, and returns where to connect for each."""
+
+
+class Proxy:
+    """This node's proxy. Nothing runs while the table has no service."""
+
+    def __init__(
+        self,
+        directory: Path,
+        access_log: Path,
+        open_tasks: OpenTasks,
+        ports: tuple[int, int] = (HTTP_PORT, HTTPS_PORT),
+    ) -> None:
+        self._access_log = access_log
+        self._open_tasks = open_tasks
+        self._haproxy = HAProxy(directory, access_log, *ports)
+        self._driver = Driver(self._haproxy)
+        self._table: ProxyTable | None = None
+        """None until the first `take`. A proxy that a previous agent started is left alone until then."""
+        self._endpoints: set[Endpoint] = set()
+        self._pending = asyncio.Event()
+        self._applied = asyncio.Event()
+        self._applied.set()
+        self._report = ProxyReport()
+        self._reported = asyncio.Event()
+        """Set, and then replaced, when the report changes."""
+
+    def take(self, table: ProxyTable) -> None:
+        """See ProxyPort."""
+        if table is not self._table:
+            self._table = table
+            self._applied.clear()
+            self._pending.set()
+
+    async def settled(self) -> bool:
+        """See ProxyPort."""
+        return await within(SETTLE_TIMEOUT, self._applied.wait())
+
+    async def remove(self) -> None:
+        """See ProxyPort."""
+        await asyncio.to_thread(self._driver.stop)
+
+    async def reports(self) -> AsyncIterator[ProxyReport]:
+        """Yield the current report, unless it is empty, and then each new one."""
+        sent = ProxyReport()
+        while True:
+            if self._report == sent:
+                await self._reported.wait()
+            else:
+                sent = self._report
+                yield sent
+
+    async def run(self) -> None:
+        """Apply each new table. Tables that arrive in the meantime are merged into one change."""
+        await self._pending.wait()
+        maintained = time.monotonic()
+        while True:
+            assert self._table is not None
+            if self._pending.is_set() or self._driver.needs_retry:
+                await self._apply(self._table)
+            if self._table.services and time.monotonic() >= maintained + PERIOD / 2:
+                await unbroken(asyncio.to_thread(self._maintain))
+                maintained = time.monotonic()
+            self._publish(self._driver.report())
+            await self._wait(in_step(PERIOD) if self._table.services else None)
+
+    async def _apply(self, table: ProxyTable) -> None:
+        self._pending.clear()
+        endpoints = task_endpoints(table.services)
+        try:
+            # The previous tasks stay reachable for the requests that are already on their way to them.
+            reach = await self._open_tasks(endpoints | self._endpoints if table.services else ())
+        except (PyswarmError, OSError) as error:
+            _log.warning("cannot connect the proxy to its tasks, will retry: %s", error)
+            self._pending.set()
+            await asyncio.sleep(PERIOD)
+            return
+        self._endpoints = endpoints
+        await unbroken(asyncio.to_thread(self._driver.apply, table, reach))
+        if not self._pending.is_set():
+            self._applied.set()
+
+    def _maintain(self) -> None:
+        self._driver.count()
+        supervisor.trim(self._access_log)
+
+    def _publish(self, report: ProxyReport) -> None:
+        if report == self._report:
+            return
+        for problem in report.problems:
+            if problem not in self._report.problems:
+                _log.warning("domains are not fully served on this node: %s", problem)
+        self._report = report
+        self._reported.set()
+        self._reported = asyncio.Event()
+
+    async def _wait(self, seconds: float | None) -> None:
+        """Wait for a new table, for HAProxy to exit, or for that long."""
+        await within(seconds, first_result(self._pending.wait(), self._exit()))
+
+    async def _exit(self) -> None:
+        """Wait until HAProxy exits, and then ask for a new one. Waits forever if none runs."""
+        if not (pid := self._haproxy.pid):
+            await asyncio.Event().wait()
+        with suppress(ProcessLookupError):
+            descriptor = os.pidfd_open(pid)
+            try:
+                await processes.readable(descriptor)
+            finally:
+                os.close(descriptor)
+        _log.warning("the proxy has exited: starting it again")
+        await asyncio.sleep(RESTART_PAUSE)
+        self._pending.set()

@@ -1,0 +1,86 @@
+"""Adds up HAProxy's counters by route and by task. Pure.
+
+HAProxy counts by backend and server. Those are reused for other routes and tasks, and start at zero after a reload."""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from node_agent.proxy.layout import Backend, Layout, Site, server_name
+from pyswarm.objects import RouteTraffic, TaskTraffic
+
+
+class Traffic:
+    """The totals of the routes and tasks that the proxy serves."""
+
+    def __init__(self) -> None:
+        self._routes: dict[tuple[str, str], RouteTraffic] = {}
+        self._tasks: dict[str, TaskTraffic] = {}
+        self._seen: dict[tuple[str, str], tuple[int, ...]] = {}
+        """The counters at the last reading, by backend and server."""
+
+    def restart(self) -> None:
+        """Note that a new process counts from zero."""
+        self._seen.clear()
+
+    def add(self, backends: Iterable[Backend], stats: str) -> None:
+        """Add what these backends have counted since their last reading. `stats` is the response to `show stat`."""
+        rows = {(row["# pxname"], row["svname"]): row for row in csv.DictReader(stats.splitlines())}
+        for backend in backends:
+            if (row := rows.get((backend.name, "BACKEND"))) is not None:
+                self._add_route(backend.site, row)
+            for slot, server in enumerate(backend.slots):
+                if (row := rows.get((backend.name, server_name(slot)))) is not None:
+                    self._add_task(server.task_id if server is not None else "", row)
+
+    def _increase(self, row: Mapping[str, str], *columns: str) -> list[int]:
+        key = row["# pxname"], row["svname"]
+        now = tuple(int(row[column] or 0) for column in columns)
+        before, self._seen[key] = self._seen.get(key, (0,) * len(now)), now
+        return [new - old for new, old in zip(now, before, strict=True)]
+
+    def _add_route(self, site: Site | None, row: Mapping[str, str]) -> None:
+        requests, client_errors, errors = self._increase(row, "req_tot", "hrsp_4xx", "hrsp_5xx")
+        if site is None or not requests:
+            return
+        key, route = (site.service_id, site.key), site.route
+        known = self._routes.get(key) or RouteTraffic(
+            service_id=site.service_id, host=route.host, path=route.path
+        )
+        self._routes[key] = replace(
+            known,
+            requests=known.requests + requests,
+            client_errors=known.client_errors + client_errors,
+            errors=known.errors + errors,
+            latency=int(row["rtime"] or 0) / 1000,
+        )
+
+    def _add_task(self, task_id: str, row: Mapping[str, str]) -> None:
+        requests, responses, *attempts = self._increase(
+            row, "stot", "hrsp_5xx", "econ", "eresp", "wretr", "wredis"
+        )
+        # A failed attempt is counted as an error, a retry or a redispatch, and often as several of them.
+        errors = responses + max(attempts[0] + attempts[1], *attempts[2:])
+        if task_id and (requests or errors):
+            known = self._tasks.get(task_id) or TaskTraffic(task_id=task_id)
+            self._tasks[task_id] = replace(
+                known, requests=known.requests + requests, errors=known.errors + errors
+            )
+
+    def keep(self, layout: Layout) -> None:
+        """Forget the routes and tasks that are not in the layout."""
+        sites = [backend.site for backend in layout.backends if backend.site is not None]
+        routes = {(site.service_id, site.key) for site in sites}
+        tasks = {server.task_id for site in sites for server in site.servers}
+        self._routes = {key: each for key, each in self._routes.items() if key in routes}
+        self._tasks = {id: each for id, each in self._tasks.items() if id in tasks}
+
+    @property
+    def routes(self) -> tuple[RouteTraffic, ...]:
+        return tuple(self._routes.values())
+
+    @property
+    def tasks(self) -> tuple[TaskTraffic, ...]:
+        return tuple(self._tasks.values())

@@ -1,0 +1,426 @@
+"""The agent's proxy against the real HAProxy: routes and their options, changes under traffic, and its life cycle."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import os
+import signal
+import socket
+import ssl
+import subprocess
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+
+import aiohttp
+import grpc
+import pytest
+
+from node_agent.network.port_owners import sockets
+from node_agent.proxy import layout
+from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
+from pyswarm.specs import PortConfig, Route, SecretSpec
+from pyswarm.status.codes import Code
+from tests.integration.proxy_rig import PORTS, certificate, client, plain, running, service
+
+REFUSING = ProxyTarget(task_id="refusing", address="127.0.0.1", port=1)
+
+
+@pytest.fixture
+async def rig(tmp_path):
+    async with running(tmp_path) as made:
+        yield made
+
+
+def listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+async def until(condition):
+    async with asyncio.timeout(60):
+        while not condition():  # noqa: ASYNC110 - another process changes it
+            await asyncio.sleep(0.02)
+
+
+async def curl(rig, address, *arguments):
+    host = address.partition("/")[0]
+    process = await asyncio.create_subprocess_exec(
+        *("curl", "-sk", "--noproxy", "*", "--resolve", f"{host}:{PORTS[1]}:127.0.0.1", "-o", "/dev/null"),
+        *("-w", "%{http_version} %{http_code}", *arguments, rig.url(address, "https")),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+    )
+    return (await process.communicate())[0].decode()
+
+
+# ------------------------------------------------------------------------------------------ routes
+
+
+async def test_the_longest_prefix_of_the_most_exact_host_gets_the_request(rig):
+    site, api, rest = [await rig.app(name) for name in ("site", "api", "rest")]
+    report = await rig.serve(
+        service("site", [plain("shop.test")], site),
+        service("api", [plain("shop.test/api"), plain("only.shop.test/api")], api),
+        service("rest", [plain("*.shop.test")], rest),
+    )
+    assert not report.problems
+    expected = {
+        "shop.test": "site",
+        "shop.test/api": "api",
+        "shop.test/api/users?a=b": "api",
+        "shop.test/apix": "site",
+        "shop.test/%61pi/users": "api",
+        "shop.test//api": "api",
+        "eu.shop.test/api": "rest",
+        "only.shop.test/api": "api",
+        "only.shop.test/other": "rest",
+    }
+    assert {address: (await rig.seen(address))["task"] for address in expected} == expected
+    assert (await rig.seen("shop.test/api", headers={"Host": "SHOP.test.:80"}))["task"] == "api"
+    assert (await rig.seen("shop.test/x", headers={"Host": "shop.test/api"}))["task"] == "site"
+    refused = {"a.b.shop.test": 404, "other.test": 404, "shop.test/x/../api": 400, "shop.test/%2e%2e": 400}
+    assert {address: (await rig.fetch(address)).status for address in refused} == refused
+
+
+async def test_the_service_sees_the_client_and_not_what_it_claims(rig):
+    own = certificate("shop.test")
+    routes = [Route(host="shop.test", https_redirect=False)]
+    await rig.serve(service("web", routes, await rig.app("web")), certificates=(own,))
+    claims = {"X-Forwarded-For": "192.0.2.1", "X-Forwarded-Proto": "https", "Forwarded": "for=192.0.2.1"}
+    seen = await rig.seen("shop.test", headers=claims)
+    assert (seen["x-forwarded-for"], seen["x-forwarded-proto"]) == ("127.0.0.1", "http")
+    assert "forwarded" not in seen
+    assert (await rig.seen("shop.test", trust=own))["x-forwarded-proto"] == "https"
+    assert await curl(rig, "shop.test") == "2 200"
+
+
+async def test_redirects_and_challenges(rig):
+    routes = [Route(host="shop.test"), Route(host="www.shop.test", redirect="https://shop.test/a%20b")]
+    challenges = (ProxyChallenge(token="t-1", answer="t-1.key"), ProxyChallenge(token="a b", answer="c"))
+    await rig.serve(service("web", routes))
+    report = await rig.serve(service("web", routes), challenges=challenges)
+    assert report.challenges == ("t-1",)
+    secure = await rig.fetch("shop.test/cart?n=1", headers={"Host": "shop.test"})
+    assert (secure.status, secure.headers["Location"]) == (308, "https://shop.test/cart?n=1")
+    assert (await rig.fetch("www.shop.test/cart?n=1")).headers[
+        "Location"
+    ] == "https://shop.test/a%20b/cart?n=1"
+    for host in ("shop.test", "www.shop.test"):
+        assert await (await rig.fetch(f"{host}/.well-known/acme-challenge/t-1")).text() == "t-1.key"
+    await rig.serve(service("web", routes))
+    assert (await rig.fetch("shop.test/.well-known/acme-challenge/t-1")).status == 404
+
+
+async def test_prefixes_are_stripped_and_headers_stay_text(rig):
+    text = """it's "100%[src]" $HOME ${PATH} \\n # if TRUE"""
+    route = plain(
+        "shop.test/api/v1",
+        strip_prefix=True,
+        request_headers={"X-Note": text, "Accept": ""},
+        response_headers={"X-Note": text, "Server": ""},
+    )
+    await rig.serve(service("web", [route], await rig.app("web")))
+    for path, stripped in {"": "/", "/": "/", "/users/1?a=/b": "/users/1?a=/b", "?a": "/?a"}.items():
+        assert (await rig.seen(f"shop.test/api/v1{path}"))["path"] == stripped
+    response = await rig.fetch("shop.test/api/v1")
+    seen = await response.json()
+    assert (seen["x-note"], seen["x-forwarded-prefix"], response.headers["X-Note"]) == (text, "/api/v1", text)
+    assert "accept" not in seen and "Server" not in response.headers
+
+
+async def test_addresses_and_passwords_are_checked(rig):
+    command = ["openssl", "passwd", "-6", "open sesame"]
+    hashed = await asyncio.to_thread(subprocess.check_output, command, text=True)
+    files = {"users": f"\ufeff# staff\r\nann:{hashed}".encode(), "md5": b"ann:$apr1$salt$hash"}
+    routes = [
+        plain("shop.test/near", allow=("192.0.2.1", "127.0.0.1/8")),
+        plain("shop.test/far", allow=("192.0.2.0/24", "2001:db8::/32")),
+        *(plain(f"shop.test/{name}", basic_auth=name) for name in (*files, "missing")),
+    ]
+    secrets = tuple(Secret(id=name, spec=SecretSpec(name=name, data=data)) for name, data in files.items())
+    report = await rig.serve(service("web", routes, await rig.app("web"), secrets=secrets))
+
+    async def status(path, login="ann:open sesame"):
+        header = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"} if login else {}
+        return (await rig.fetch(f"shop.test/{path}", headers=header)).status
+
+    assert [await status(path) for path in ("near", "far", "users", "md5", "missing")] == [
+        200,
+        403,
+        200,
+        401,
+        401,
+    ]
+    assert [await status("users", login) for login in ("", "ann:wrong", "bob:open sesame")] == [401] * 3
+    [problem] = report.problems
+    assert "secret md5 of service web: line 1" in problem.text and "salt" not in problem.text
+
+
+async def test_size_and_time_limits(rig):
+    route = Route(host="shop.test", https_redirect=False, max_body_size=1000)
+    app, slow = await rig.app("web"), plain("slow.test", timeout=1)
+    await rig.serve(service("web", [route, slow], app), certificates=(certificate("shop.test"),))
+    assert (await rig.seen("shop.test", method="POST", data=bytes(1000)))["size"] == 1000
+    assert (await rig.fetch("shop.test", "POST", data=bytes(1001))).status == 413
+    assert (
+        await curl(rig, "shop.test", "--http1.1", "-d", "a", "-H", "Transfer-Encoding: chunked") == "1.1 411"
+    )
+    assert await curl(rig, "shop.test", "-T", "-") == "2 411"
+    assert (await rig.fetch("slow.test/silent")).status == 504
+
+
+async def test_a_cookie_keeps_its_task_on_a_proxy_with_other_slots(rig):
+    apps = [await rig.app(name) for name in "abc"]
+    routes = [plain("shop.test", sticky=True)]
+    await rig.serve(service("web", routes, *apps))
+    first = await rig.fetch("shop.test")
+    task, cookie = (await first.json())["task"], {"Cookie": first.headers["Set-Cookie"].partition(";")[0]}
+    await rig.serve()
+    await rig.serve(service("web", routes, *apps[1:], apps[0]))
+    await rig.reconnect()
+    for _ in range(6):
+        again = await rig.fetch("shop.test", headers=cookie)
+        assert (await again.json())["task"] == task and "Set-Cookie" not in again.headers
+    await rig.serve(service("web", routes, *(app for app in apps if app.name != task)))
+    moved = await rig.fetch("shop.test", headers=cookie)
+    assert (await moved.json())["task"] != task and "Set-Cookie" in moved.headers
+
+
+async def test_grpc_passes_before_and_after_a_reload(rig):
+    async def echo(requests, context):
+        async for request in requests:
+            yield request
+        await context.abort(grpc.StatusCode.NOT_FOUND, "from the trailers")
+
+    server = grpc.aio.server()
+    methods = {"Echo": grpc.stream_stream_rpc_method_handler(echo)}
+    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("test", methods)])
+    target = ProxyTarget(task_id="t", address="127.0.0.1", port=server.add_insecure_port("127.0.0.1:0"))
+    await server.start()
+    own, api = certificate("api.test"), service("api", [Route(host="api.test", protocol="h2c")], target)
+    options = (("grpc.ssl_target_name_override", "api.test"), ("grpc.enable_http_proxy", 0))
+    try:
+        await rig.serve(api, certificates=(own,))
+        trust = grpc.ssl_channel_credentials(own.chain.encode())
+        async with grpc.aio.secure_channel(f"127.0.0.1:{PORTS[1]}", trust, options) as channel:
+            for timeout in (5, 6):
+                call = channel.stream_stream("/test/Echo")()
+                for message in (b"before", b"after"):
+                    await call.write(message)
+                    assert await call.read() == message
+                    await rig.serve(
+                        api, service("x", [plain("x.test", timeout=timeout)]), certificates=(own,)
+                    )
+                await call.done_writing()
+                assert (await call.code(), await call.details()) == (
+                    grpc.StatusCode.NOT_FOUND,
+                    "from the trailers",
+                )
+    finally:
+        await server.stop(None)
+
+
+# ------------------------------------------------------------------------------------------ no lost requests
+
+
+async def test_only_requests_that_may_be_repeated_are_repeated(rig):
+    good, dying = await rig.app("good"), await rig.app("dying")
+    dying.drops = True
+    await rig.serve(
+        service("a", [plain("a.test")], good, REFUSING), service("b", [plain("b.test")], good, dying)
+    )
+    for method in ("GET", "POST") * 3:
+        assert (await rig.seen("a.test", method=method, data=b"order"))["size"] == 5
+    for _ in range(4):
+        await rig.seen("b.test")
+    assert "GET" in dying.seen
+    good.seen.clear()
+    dying.seen.clear()
+    alone = {"Connection": "close"}
+    async with client(force_close=True) as fresh:
+        statuses = [
+            (await fresh.post(rig.url("b.test"), data=b"order", headers=alone)).status for _ in range(4)
+        ]
+    assert sorted(statuses) == [200, 200, 502, 502]
+    assert good.seen == dying.seen == ["POST", "POST"]
+
+
+async def test_a_request_waits_for_the_first_task(rig):
+    routes, app = [plain("shop.test")], await rig.app("web")
+    await rig.serve(service("web", routes))
+    waiting = asyncio.create_task(rig.seen("shop.test", method="POST", data=b"order"))
+    await until(lambda: rig.proxy._haproxy.ask("show sess").count("be=b1") or waiting.done())
+    await rig.serve(service("web", routes, app))
+    assert (await waiting)["size"] == 5
+
+
+async def test_tasks_routes_and_certificates_change_without_a_reload(rig):
+    apps = [await rig.app(str(number)) for number in range(6)]
+    kept = certificate("kept.test")
+    await rig.serve(service("web", [plain("shop.test")], apps[0]))
+    pid, former = rig.pid, None
+    for number, app in enumerate(apps):
+        host = f"site{number // 2}.test"
+        own = certificate(host)
+        services = service("web", [plain("shop.test")], app), service(host, [Route(host=host)], app)
+        await rig.serve(*services, certificates=(kept, own))
+        assert (await rig.seen(host, trust=own))["task"] == (await rig.seen("shop.test"))["task"] == app.name
+        if former is not None:
+            with pytest.raises(aiohttp.ClientSSLError):
+                await rig.fetch(former.names[0], trust=former)
+        former = own
+    assert rig.pid == pid
+
+
+async def test_connections_survive_reloads_and_find_the_new_tasks(rig):
+    old, new, own = await rig.app("old"), await rig.app("new"), certificate("shop.test")
+    route = Route(host="shop.test", https_redirect=False)
+    await rig.serve(service("web", [route], old), certificates=(own,))
+    trust, pid = ssl.create_default_context(cadata=own.chain), rig.pid
+    async with client() as idle, rig.client.ws_connect(rig.url("shop.test/ws")) as stream:
+        events = await rig.client.get(rig.url("shop.test/events"))
+        assert await events.content.readline() == b"data: first\n"
+        await (await idle.get(rig.url("shop.test", "https"), ssl=trust)).read()
+        await rig.serve(service("web", [replace(route, timeout=90)], new), certificates=(own,))
+        assert rig.pid != pid
+        await until(lambda: not Path(f"/proc/{pid}").exists() or stopping(pid))
+        seen = await (await idle.post(rig.url("shop.test", "https"), ssl=trust, data=b"order")).json()
+        assert (seen["task"], seen["x-forwarded-for"], seen["x-forwarded-proto"]) == (
+            "new",
+            "127.0.0.1",
+            "https",
+        )
+        await stream.send_str("still there")
+        assert await stream.receive_str() == "still there"
+        assert not events.content.at_eof()
+        events.close()
+
+
+def stopping(pid):
+    """Return whether the process has closed its listening sockets."""
+    listeners = {f"socket:[{n}]" for n in sockets(PortConfig(target_port=0, published_port=PORTS[0]))}
+    return not listeners & {
+        os.path.realpath(fd).rpartition("/")[2] for fd in Path(f"/proc/{pid}/fd").iterdir()
+    }
+
+
+async def test_more_routes_and_tasks_than_spares(rig):
+    app = await rig.app("web")
+    await rig.serve(service("web", [plain("shop.test")], app))
+    hosts = [f"n{number}.test" for number in range(layout.SPARE_BACKENDS + 1)]
+    await rig.serve(service("web", [plain(host) for host in hosts], app))
+    assert {(await rig.seen(host))["task"] for host in hosts} == {"web"}
+    apps = [await rig.app(str(number)) for number in range(layout.LEAST_SERVERS + 1)]
+    await rig.serve(service("web", [plain(hosts[0])], *apps))
+    assert {(await rig.seen(hosts[0]))["task"] for _ in range(2 * len(apps))} == {app.name for app in apps}
+
+
+async def test_weights_share_the_requests_and_counters_follow_tasks_over_reloads(rig):
+    stable, canary = await rig.app("stable"), await rig.app("canary")
+    canary.status = 500
+    for timeout, total in ((5, 50), (6, 100)):
+        await rig.serve(
+            service("web", [plain("shop.test", timeout=timeout)], stable.target(90), canary.target(10))
+        )
+        statuses = Counter([(await rig.fetch("shop.test")).status for _ in range(50)])
+        assert 4 <= statuses[500] <= 6
+        await rig.report(lambda report, total=total: sum(each.requests for each in report.routes) == total)
+        await rig.reconnect()
+    report, failed = await rig.report(lambda report: True), len(canary.seen)
+    assert [(each.host, each.requests, each.errors) for each in report.routes] == [("shop.test", 100, failed)]
+    tasks = {each.task_id: (each.requests, each.errors) for each in report.tasks}
+    assert tasks == {"stable": (100 - failed, 0), "canary": (failed, failed)}
+
+
+async def test_attempts_that_another_task_made_good_count_against_the_task(rig):
+    good, dying = await rig.app("good"), await rig.app("dying")
+    dying.drops = True
+    await rig.serve(service("web", [plain("shop.test")], good, dying, REFUSING))
+    for _ in range(6):
+        await rig.seen("shop.test")
+    report = await rig.report(lambda report: report.routes and report.routes[0].requests == 6)
+    tasks = {each.task_id: (each.requests, each.errors) for each in report.tasks}
+    assert report.routes[0].errors == 0
+    assert (tasks["good"], tasks["dying"]) == ((6, 0), (len(dying.seen),) * 2)
+    assert tasks["refusing"][0] == tasks["refusing"][1] > 0
+
+
+# ------------------------------------------------------------------------------------------ life cycle
+
+
+async def test_it_runs_only_with_a_domain_and_outlives_the_agent(rig):
+    web = service("web", [plain("shop.test")], await rig.app("web"))
+    await rig.serve()
+    assert not rig.pid and not any(map(listening, PORTS))
+    await rig.serve(web)
+    assert "Uid:\t0\t" not in Path(f"/proc/{rig.pid}/status").read_text()
+    async with rig.client.ws_connect(rig.url("shop.test/ws")) as stream:
+        await rig.stop_agent()
+        await rig.seen("shop.test")
+        rig.start_agent()
+        await rig.serve(web)
+        await stream.send_str("still there")
+        assert await stream.receive_str() == "still there"
+        await rig.serve()
+        assert (await stream.receive()).type != aiohttp.WSMsgType.TEXT
+    assert not any(map(listening, PORTS)) and not (rig.directory / "proxy").exists()
+
+
+async def test_a_proxy_that_dies_is_started_again(rig):
+    await rig.serve(service("web", [plain("shop.test")], await rig.app("web")))
+    pid = rig.pid
+    os.kill(pid, signal.SIGKILL)
+    await until(lambda: rig.pid not in (0, pid))
+    await rig.seen("shop.test")
+
+
+async def test_a_held_port_is_reported_and_taken_once_it_is_free(rig):
+    own, challenges = certificate("shop.test"), (ProxyChallenge(token="t", answer="a"),)
+    web = service("web", [Route(host="shop.test")], await rig.app("web"))
+    with socket.create_server(("", PORTS[0]), reuse_port=True):
+        report = await rig.serve(web, certificates=(own,), challenges=challenges)
+        [problem] = report.problems
+        assert (problem.code, problem.argument("port")) == (Code.PROXY_PORT_HELD, str(PORTS[0]))
+        assert f"(pid {os.getpid()})" in problem.text and not report.challenges
+        await rig.seen("shop.test", trust=own)
+    await rig.report(lambda report: report.challenges and not report.problems)
+    assert (await rig.fetch("shop.test")).status == 308
+
+
+async def test_a_bad_certificate_affects_only_its_own_name(rig):
+    good = certificate("shop.test")
+    bad = replace(certificate("bad.test"), key=good.key)
+    report = await rig.serve(
+        service("web", [Route(host="shop.test")], await rig.app("web")), certificates=(bad, good)
+    )
+    await rig.seen("shop.test", trust=good)
+    assert ["bad.test" in problem.text for problem in report.problems] == [True]
+
+
+async def test_a_missing_program_is_reported(rig, monkeypatch):
+    monkeypatch.setattr("shutil.which", lambda *args, **more: None)
+    report = await rig.serve(service("web", [plain("shop.test")]))
+    assert [problem.code for problem in report.problems] == [Code.PROXY_NOT_INSTALLED]
+    monkeypatch.undo()
+    await rig.report(lambda report: not report.problems)
+    assert listening(PORTS[0])
+
+
+async def test_each_request_is_logged_as_json(rig):
+    await rig.serve(service("web", [plain("*.shop.test/api")], await rig.app("web")))
+    await rig.seen('eu.shop.test/api/"x"?q=\\')
+    await until(lambda: rig.log.read_text().endswith("\n"))
+    entry = json.loads(rig.log.read_text())
+    assert entry.pop("time") > 0 and entry.pop("bytes") > 0 and entry.pop("ms") >= 0
+    assert entry == {
+        "client": "127.0.0.1",
+        "route": "web@*.shop.test/api",
+        "host": "eu.shop.test",
+        "method": "GET",
+        "path": '/api/"x"?q=\\',
+        "protocol": "HTTP/1.1",
+        "status": 200,
+    }
