@@ -19,6 +19,7 @@ from prometheus_client.registry import Collector
 from engine_api.certificate_metrics import certificate_families
 from engine_api.http.request import Backend, Call, Route
 from engine_api.structs import http_status
+from engine_api.traffic_metrics import traffic_families
 from pyswarm.api import Domain, InfoResponse
 from pyswarm.errors import PyswarmError
 from pyswarm.objects import ContainerStats, Node, NodeState, Service, Task, TaskState, Volume
@@ -86,6 +87,7 @@ def families(figures: Figures) -> Iterator[Metric]:
     yield from _service_health(figures)
     yield from _volumes(figures)
     yield from certificate_families(figures.domains)
+    yield from traffic_families(figures.domains)
     yield from _containers(figures)
     yield from _limits(figures)
     yield from _machines(figures)

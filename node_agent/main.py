@@ -25,6 +25,7 @@ from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
+from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.run import Commands
 from node_agent.commands.volumes import VolumeCommands
 from node_agent.description import describe, subnets_differ
@@ -212,6 +213,7 @@ class Agent:
                 self._health.examine,
             ).handlers(),
             NodeCommands(self._config, self._keep, self._network).handlers(),
+            ProxyCommands(self._paths.access_log).handlers(),
             ContainerCommands(
                 self._storage,
                 Files(reach, self._paths.engine_socket),

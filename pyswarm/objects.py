@@ -1114,6 +1114,8 @@ class RouteTraffic(Message):
     """Responses with a 5xx status, whether from a task or from the proxy."""
     latency: float = 0.0
     """Mean seconds until a task's response headers, over the last 1,024 requests at most."""
+    node: str = ""
+    """The node's host name. Set by the managers, in responses to clients."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

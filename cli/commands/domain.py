@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from cli.app import connected, current_app, format_option, quiet_option, read_only
-from cli.lazy import LazyGroup
+from cli.lazy import Entry, LazyGroup
 from cli.output.domains import explain, settled
 from cli.output.table import Layout, formatted, row
 from cli.parsing.parameters import DURATION
@@ -28,7 +28,10 @@ LAYOUT = Layout(
 )
 
 
-@click.group(cls=LazyGroup, entries={})
+@click.group(
+    cls=LazyGroup,
+    entries={"logs": Entry("cli.commands.domain_logs:logs", "Show the requests to some or all domains")},
+)
 def domain() -> None:
     """Manage domains and their certificates."""
 

@@ -47,7 +47,7 @@ class _Proxies:
         troubled: dict[Reason, list[str]] = defaultdict(list)
         for id, report in ((id, reports[id]) for id in nodes if id in reports):
             for each in report.routes:
-                self.traffic[each.host, each.path].append(each)
+                self.traffic[each.host, each.path].append(replace(each, node=view.hostname(id)))
             for problem in report.problems:
                 troubled[replace(problem, since=0.0)].append(view.hostname(id))
             if not report.problems:
@@ -91,6 +91,7 @@ def _domain(view: View, service: Service, route: Route, proxies: _Proxies, now: 
         requests=sum(each.requests for each in traffic),
         errors=sum(each.errors for each in traffic),
         latency=_mean_latency(traffic),
+        traffic=tuple(traffic),
     )
     if record is None:
         return domain

@@ -351,7 +351,7 @@ class Tracker:
 
     def _add_proxy_change(self, deltas: dict[str, Assignments], change: ProxyTable) -> None:
         """Send the change to every node with a proxy, unless it is getting the whole table."""
-        for node_id, known in self._told.items():
+        for node_id, known in self._sent.items():
             delta = deltas.get(node_id, _NOTHING)
             if known.proxy and delta.proxy is None:
                 deltas[node_id] = replace(delta, proxy=change)

@@ -119,7 +119,7 @@ def _frontend(process: Process, timeout: float) -> str:
         "http-request set-var-fmt(txn.backend) handover_%[so_name]_%[fc_http_major] if { stopping }",
         "http-request allow if { var(txn.backend) -m found }",
         "http-request set-var(txn.host) req.fhdr(host),field(1,:/),lower,rtrim(.)",
-        "http-request set-var(txn.uri) pathq",
+        "http-request set-var(txn.uri) pathq,bytes(0,1024)",
         f"http-request return status 200 content-type text/plain lf-string %[{challenge}] "
         f"if {{ path_beg {rules.CHALLENGE_PATH} }} {{ {challenge} -m found }}",
         "# Route by the path as a server would read it, or /%61dmin would avoid the rules of /admin.",

@@ -63,7 +63,7 @@ class Driver:
             self._failure = reason(Code.PROXY_NOT_INSTALLED)
         except (Unavailable, OSError) as error:
             self._failure = reason(Code.PROXY_FAILED, detail=error)
-        self._traffic.keep(self._layout or Layout())
+        self._traffic.follow(self._layout or Layout())
 
     def stop(self) -> None:
         self._haproxy.stop()
@@ -146,10 +146,12 @@ class Driver:
             self._traffic.add([backend], self._haproxy.ask(f"show stat {backend.name} 6 -1"))
 
     def report(self) -> ProxyReport:
-        serves_http = self._haproxy.http_port not in self._held
+        served = self._layout or Layout()
+        certificates = tuple(each.id for each in served.certificates.values())
         unusable = (reason(Code.PROXY_FAILED, detail=text) for text in self._unusable)
         return ProxyReport(
-            challenges=tuple(self._layout.challenges) if self._layout is not None and serves_http else (),
+            challenges=() if self._haproxy.http_port in self._held else tuple(served.challenges),
+            certificates=() if self._haproxy.https_port in self._held else certificates,
             problems=tuple(filter(None, (self._failure, *self._held.values(), *unusable))),
             routes=self._traffic.routes,
             tasks=self._traffic.tasks,

@@ -14,7 +14,7 @@ from node_agent.proxy.rules import Options
 from pyswarm.errors import Invalid
 from pyswarm.objects import ProxyCertificate, ProxyChallenge, ProxyService, ProxyTarget
 from pyswarm.specs import Route
-from pyswarm.validation.domains import basic_auth_users
+from pyswarm.validation.domains import basic_auth_users, route_id
 
 SPARE_BACKENDS = 16
 LEAST_SERVERS = 4
@@ -64,6 +64,7 @@ class Backend:
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
+    id: str
     names: tuple[str, ...]
     pem: str
 
@@ -81,9 +82,7 @@ class Layout:
         """Return the entries of HAProxy's maps, by file name."""
         return {
             "routes.map": {each.site.key: each.name for each in self.backends if each.site is not None},
-            "names.map": {
-                b.name: f"{b.site.service_id}@{b.site.route.address}" for b in self.backends if b.site
-            },
+            "names.map": {b.name: route_id(b.site.service_id, b.site.route) for b in self.backends if b.site},
             "challenges.map": self.challenges,
             rules.STICKY_MAP: dict(entry for each in self.backends for entry in _cookies(each)),
         }
@@ -140,7 +139,7 @@ def certificate_file(certificate: ProxyCertificate) -> tuple[str, Certificate]:
     text = f"{certificate.chain}\n{certificate.key.decode(errors='replace')}"
     pem = "".join(f"{line.strip()}\n" for line in text.splitlines() if line.strip())
     name = rules.digest(" ".join((certificate.id, *certificate.names)))
-    return f"certs/{name}.pem", Certificate(certificate.names, pem)
+    return f"certs/{name}.pem", Certificate(certificate.id, certificate.names, pem)
 
 
 def challenge_answers(challenges: Iterable[ProxyChallenge]) -> dict[str, str]:

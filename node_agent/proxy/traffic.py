@@ -45,10 +45,8 @@ class Traffic:
         requests, client_errors, errors = self._increase(row, "req_tot", "hrsp_4xx", "hrsp_5xx")
         if site is None or not requests:
             return
-        key, route = (site.service_id, site.key), site.route
-        known = self._routes.get(key) or RouteTraffic(
-            service_id=site.service_id, host=route.host, path=route.path
-        )
+        key = site.service_id, site.key
+        known = self._routes.get(key) or _no_traffic(site)
         self._routes[key] = replace(
             known,
             requests=known.requests + requests,
@@ -69,12 +67,12 @@ class Traffic:
                 known, requests=known.requests + requests, errors=known.errors + errors
             )
 
-    def keep(self, layout: Layout) -> None:
-        """Forget the routes and tasks that are not in the layout."""
+    def follow(self, layout: Layout) -> None:
+        """List exactly the layout's routes, and forget the tasks that are not in it."""
         sites = [backend.site for backend in layout.backends if backend.site is not None]
-        routes = {(site.service_id, site.key) for site in sites}
+        routes = {(site.service_id, site.key): site for site in sites}
         tasks = {server.task_id for site in sites for server in site.servers}
-        self._routes = {key: each for key, each in self._routes.items() if key in routes}
+        self._routes = {key: self._routes.get(key) or _no_traffic(site) for key, site in routes.items()}
         self._tasks = {id: each for id, each in self._tasks.items() if id in tasks}
 
     @property
@@ -84,3 +82,7 @@ class Traffic:
     @property
     def tasks(self) -> tuple[TaskTraffic, ...]:
         return tuple(self._tasks.values())
+
+
+def _no_traffic(site: Site) -> RouteTraffic:
+    return RouteTraffic(service_id=site.service_id, host=site.route.host, path=site.route.path)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from pyswarm.objects import Reason
+from pyswarm.objects import Reason, RouteTraffic
 from pyswarm.transport.message import Message, dataclass
 
 DomainState = Literal["ready", "pending", "idle", "warning", "failed"]
@@ -42,6 +42,8 @@ class Domain(Message):
     """Those with a 5xx status."""
     latency: float = 0.0
     """Mean seconds until the response headers of recent requests."""
+    traffic: tuple[RouteTraffic, ...] = ()
+    """The same figures for each node that serves it."""
 
     @property
     def address(self) -> str:

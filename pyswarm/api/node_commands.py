@@ -989,6 +989,19 @@ class AwaitNetworks(NodeRequest[Nothing]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ReadAccessLog(NodeRequest[int]):
+    """Send the lines of the proxy's access log as data. The result is the offset at which the log ends."""
+
+    verb = "proxy.logs"
+    routes: tuple[str, ...] = ()
+    """The routes to show, each as `SERVICE_ID@ADDRESS`."""
+    tail: int = -1
+    since: float = 0.0
+    follow_from: int = -1
+    """If not -1, send the lines after this offset and all that follow, instead of past ones."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitRemoval(NodeRequest[Nothing]):
     """Wait until the node has cleaned up these removed tasks, so that their images and volumes are no longer in use."""
 

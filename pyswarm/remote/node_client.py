@@ -72,6 +72,19 @@ async def ask(
     raise AssertionError("every reply stream ends with a result or an error")
 
 
+async def ask_streaming(
+    client: Client, asked: NodeRequest[Answer], write: Callable[[bytes], object], *, node: str = ""
+) -> Answer:
+    """Like `ask`, for a command that sends data before its result. Each chunk is passed to `write`."""
+    async with aclosing(_replies(client, asked.command(node))) as replies:
+        async for reply in replies:
+            if reply.kind == "data":
+                write(reply.data)
+            elif reply.kind == "result":
+                return json.loads(reply.text)
+    raise AssertionError("every reply stream ends with a result or an error")
+
+
 async def converse(
     client: Client,
     asked: NodeRequest[Answer],

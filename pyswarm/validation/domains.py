@@ -57,6 +57,11 @@ def redirect_url(text: str) -> str:
     return (text if not text or "://" in text else f"https://{text}").removesuffix("/")
 
 
+def route_id(service_id: str, route: Route) -> str:
+    """Return what identifies a route in the access logs. A later owner of the address has another id."""
+    return f"{service_id}@{route.address}"
+
+
 def hosts_overlap(one: str, other: str) -> bool:
     """Return whether some request's host matches both names."""
     return one == other or _wildcard_for(one) == other or _wildcard_for(other) == one

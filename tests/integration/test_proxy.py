@@ -266,7 +266,11 @@ async def test_tasks_routes_and_certificates_change_without_a_reload(rig):
         host = f"site{number // 2}.test"
         own = certificate(host)
         services = service("web", [plain("shop.test")], app), service(host, [Route(host=host)], app)
-        await rig.serve(*services, certificates=(kept, own))
+        report = await rig.serve(*services, certificates=(kept, own))
+        assert (report.certificates, {each.host for each in report.routes}) == (
+            ("kept.test", host),
+            {"shop.test", host},
+        )
         assert (await rig.seen(host, trust=own))["task"] == (await rig.seen("shop.test"))["task"] == app.name
         if former is not None:
             with pytest.raises(aiohttp.ClientSSLError):

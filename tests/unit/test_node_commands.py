@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
+from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.node import NodeCommands
 from node_agent.commands.volumes import VolumeCommands
 from pyswarm.api import node_commands
@@ -107,6 +108,7 @@ def test_each_command_is_served_by_one_room() -> None:
         ImageCommands(nothing, Path(), list, nothing, Path),
         VolumeCommands(nothing, nothing, nothing),
         MachineCommands(nothing, nothing, nothing),
+        ProxyCommands(Path()),
         ContainerCommands(*[nothing] * 6),
         NodeCommands(config, nothing, nothing),
     )

@@ -15,7 +15,7 @@ from manager.control.auth.rbac import Access, stack_of
 from manager.state import View
 from pyswarm.api import NodeCommand, NodeReply
 from pyswarm.errors import Invalid, PermissionDenied
-from pyswarm.objects import PersonRole, Task, Volume
+from pyswarm.objects import PersonRole, Service, Task, Volume
 
 Arguments = Mapping[str, Any]  # `Any`: JSON, checked by the agent
 Rule = Callable[[Access, View, Arguments], bool]
@@ -86,7 +86,17 @@ def _volume(access: Access, view: View, arguments: Arguments) -> bool:
     return any(name.startswith(f"{stack}_") for stack in access.stacks("operator"))
 
 
+def _routes(access: Access, view: View, arguments: Arguments) -> bool:
+    """Allow users who can view the services of all the named routes."""
+    routes = arguments.get("routes", [])
+    if not isinstance(routes, list):
+        return False
+    services = (view.get(Service, str(route).partition("@")[0]) for route in cast("list[object]", routes))
+    return access.may_somewhere("viewer") and all(each is not None and access.sees(each) for each in services)
+
+
 RULES: Mapping[str, Rule] = {
+    "proxy.logs": _routes,
     **dict.fromkeys(
         ("image.ls", "image.inspect", "image.history", "system.df", "task.sizes"), _somewhere("viewer")
     ),

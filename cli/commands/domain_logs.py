@@ -1,0 +1,99 @@
+"""`pyswarm domain logs`: the requests that the nodes' proxies have answered, merged by time."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli.app import connected, current_app, warn
+from cli.commands.logs import tail_of
+from cli.lazy import GoCommand
+from cli.parsing.domains import address
+from pyswarm.api.node_commands import ReadAccessLog
+from pyswarm.clock import rfc3339
+from pyswarm.docker.time_parsing import moment
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import Node, Service
+from pyswarm.remote.node_client import ask_streaming, ready
+from pyswarm.validation.domains import route_id
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+Entry = dict[str, Any]  # `Any`: a JSON object of the access log
+
+
+@click.command("logs", cls=GoCommand)
+@click.argument("names", nargs=-1, metavar="[DOMAIN[/PATH]...]")
+@click.option("-f", "--follow", is_flag=True, help="Follow log output.")
+@click.option("--format", type=click.Choice(("text", "json")), default="text", help="Output format.")
+@click.option(
+    "--since", default="", help="Show requests since timestamp (2026-01-02T15:04:05Z) or relative (42m)."
+)
+@click.option("-n", "--tail", default="all", help="Number of requests to show from the end of the log.")
+@connected
+async def logs(
+    client: Client, names: tuple[str, ...], follow: bool, format: str, since: str, tail: str
+) -> None:
+    """Show the requests to some or all domains.
+
+    Each line has the time, node, client, status, duration, response size and request. Every node keeps its last 10 to
+    20 MiB of lines."""
+    routes = _routes(await client.services(), names)
+    asked = ReadAccessLog(routes=routes, tail=tail_of(tail), since=moment(since, current_app().now()))
+    nodes = await ready(client)
+
+    def show(entry: Entry) -> None:
+        click.echo(json.dumps(entry) if format == "json" else _line(entry))
+
+    history: list[Entry] = []
+    offsets = await asyncio.gather(*(_read(client, node, asked, history.append) for node in nodes))
+    history.sort(key=lambda entry: entry["time"])
+    for entry in history[max(len(history) - asked.tail, 0) if asked.tail >= 0 else 0 :]:
+        show(entry)
+    if follow:
+        reached = ((node, offset) for node, offset in zip(nodes, offsets, strict=True) if offset is not None)
+        await asyncio.gather(
+            *(_read(client, node, replace(asked, follow_from=at), show) for node, at in reached)
+        )
+
+
+def _routes(services: Sequence[Service], names: Sequence[str]) -> tuple[str, ...]:
+    """Return the ids of the named routes, or of all. A host without a path stands for all of its routes."""
+    every = {route_id(service.id, route): route for service in services for route in service.spec.domains}
+    chosen = [] if names else list(every)
+    for name in map(address, names):
+        found = [id for id, route in every.items() if name in (route.host, route.address)]
+        if not found:
+            raise NotFound(f"no service has the domain {name}: see `pyswarm domain ls`")
+        chosen += found
+    return tuple(chosen)
+
+
+async def _read(
+    client: Client, node: Node, asked: ReadAccessLog, take: Callable[[Entry], None]
+) -> int | None:
+    """Pass each of a node's entries to `take`. Returns where its log ends, or None if it could not be read."""
+    name = node.description.hostname or node.id
+
+    def received(data: bytes) -> None:
+        for entry in map(json.loads, data.splitlines()):
+            take({**entry, "route": entry["route"].partition("@")[2], "node": name})
+
+    try:
+        return await ask_streaming(client, asked, received, node=node.id)
+    except PyswarmError as error:
+        warn(f"the requests of node {name} are missing: {error}")
+        return None
+
+
+def _line(entry: Entry) -> str:
+    request = f"{entry['method']} {entry['host']}{entry['path']} {entry['protocol']}"
+    shown = request.encode("unicode_escape").decode()  # a client chose this text
+    answer = f"{entry['status']} {entry['ms']}ms {entry['bytes']}B"
+    return f"{rfc3339(int(entry['time']))} {entry['node']} {entry['client']} {answer} {shown}"

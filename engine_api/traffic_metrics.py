@@ -1,0 +1,32 @@
+"""Prometheus metrics for the requests to each domain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+from pyswarm.api import Domain
+
+_LABELS = ("host", "path", "service_name", "node_name")
+"""Each node has its own series, because its counters start again when its agent does."""
+
+
+def traffic_families(domains: Sequence[Domain]) -> Iterator[Metric]:
+    requests = CounterMetricFamily("pyswarm_domain_requests", "Requests answered", labels=_LABELS)
+    errors = CounterMetricFamily(
+        "pyswarm_domain_errors", "Responses with an error status", labels=(*_LABELS, "code")
+    )
+    latency = GaugeMetricFamily(
+        "pyswarm_domain_response_seconds",
+        "Mean time until a task's response headers, over the last 1,024 requests",
+        labels=_LABELS,
+    )
+    for domain in domains:
+        for each in domain.traffic:
+            labels = (domain.host, domain.path, domain.service, each.node)
+            requests.add_metric(labels, each.requests)
+            errors.add_metric((*labels, "4xx"), each.client_errors)
+            errors.add_metric((*labels, "5xx"), each.errors)
+            latency.add_metric(labels, each.latency)
+    yield from (requests, errors, latency)

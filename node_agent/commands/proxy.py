@@ -1,0 +1,74 @@
+"""The node command that reads the proxy's access log."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import deque
+from collections.abc import Collection, Iterable, Iterator
+from pathlib import Path
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from pyswarm.api import node_commands as ask
+
+FOLLOW_PERIOD = 0.25
+_BATCH = 100
+"""Lines per message."""
+
+
+class ProxyCommands:
+    def __init__(self, access_log: Path) -> None:
+        self._log = access_log
+
+    def handlers(self) -> Handlers:
+        return on(ask.ReadAccessLog, self._read)
+
+    async def _read(self, asked: ask.ReadAccessLog, exchange: Exchange) -> int:
+        if asked.follow_from < 0:
+            lines, offset = await asyncio.to_thread(self._history, asked)
+            await _send(exchange, lines)
+            return offset
+        offset = asked.follow_from
+        while True:
+            lines, offset = await asyncio.to_thread(self._news, asked, offset)
+            await _send(exchange, lines)
+            await asyncio.sleep(FOLLOW_PERIOD)
+
+    def _history(self, asked: ask.ReadAccessLog) -> tuple[list[bytes], int]:
+        older, current = _whole_lines(self._log.with_suffix(".log.1"), 0), _whole_lines(self._log, 0)
+        lines = _matching((older + current).splitlines(), asked.routes, asked.since)
+        return list(deque(lines, asked.tail if asked.tail >= 0 else None)), len(current)
+
+    def _news(self, asked: ask.ReadAccessLog, offset: int) -> tuple[list[bytes], int]:
+        """Return the lines after `offset`, and the next offset. A shorter log has been copied and emptied since."""
+        older = b""
+        if not self._log.exists() or self._log.stat().st_size < offset:
+            older, offset = _whole_lines(self._log.with_suffix(".log.1"), offset) if offset else b"", 0
+        current = _whole_lines(self._log, offset)
+        return list(_matching((older + current).splitlines(), asked.routes, 0)), offset + len(current)
+
+
+def _whole_lines(path: Path, offset: int) -> bytes:
+    try:
+        with path.open("rb") as file:
+            file.seek(offset)
+            data = file.read()
+    except FileNotFoundError:
+        return b""
+    return data[: data.rfind(b"\n") + 1]
+
+
+def _matching(lines: Iterable[bytes], routes: Collection[str], since: float) -> Iterator[bytes]:
+    wanted = set(routes)
+    for line in lines:
+        try:
+            entry = json.loads(line)
+            if entry["route"] in wanted and entry["time"] >= since:
+                yield line
+        except (ValueError, TypeError, KeyError):  # HAProxy's own notices, or a line cut by a full disk
+            continue
+
+
+async def _send(exchange: Exchange, lines: list[bytes]) -> None:
+    for start in range(0, len(lines), _BATCH):
+        await exchange.send(b"\n".join(lines[start : start + _BATCH]))
