@@ -1956,7 +1956,7 @@ class ProxyTable(_message.Message):
     def __init__(self, complete: _Optional[bool] = ..., services: _Optional[_Iterable[_Union[ProxyService, _Mapping]]] = ..., certificates: _Optional[_Iterable[_Union[ProxyCertificate, _Mapping]]] = ..., challenges: _Optional[_Iterable[_Union[ProxyChallenge, _Mapping]]] = ..., removed_services: _Optional[_Iterable[str]] = ..., removed_certificates: _Optional[_Iterable[str]] = ..., removed_challenges: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RouteTraffic(_message.Message):
-    __slots__ = ("service_id", "host", "path", "requests", "client_errors", "errors", "latency")
+    __slots__ = ("service_id", "host", "path", "requests", "client_errors", "errors", "latency", "node")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     HOST_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
@@ -1964,6 +1964,7 @@ class RouteTraffic(_message.Message):
     CLIENT_ERRORS_FIELD_NUMBER: _ClassVar[int]
     ERRORS_FIELD_NUMBER: _ClassVar[int]
     LATENCY_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     host: str
     path: str
@@ -1971,7 +1972,8 @@ class RouteTraffic(_message.Message):
     client_errors: int
     errors: int
     latency: float
-    def __init__(self, service_id: _Optional[str] = ..., host: _Optional[str] = ..., path: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ...) -> None: ...
+    node: str
+    def __init__(self, service_id: _Optional[str] = ..., host: _Optional[str] = ..., path: _Optional[str] = ..., requests: _Optional[int] = ..., client_errors: _Optional[int] = ..., errors: _Optional[int] = ..., latency: _Optional[float] = ..., node: _Optional[str] = ...) -> None: ...
 
 class TaskTraffic(_message.Message):
     __slots__ = ("task_id", "requests", "errors")

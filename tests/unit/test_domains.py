@@ -13,7 +13,6 @@ from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.plan import StackState, plan_stack, render_text
 from engine_api.metrics import Figures, exposition
-from tests.unit.test_rest_metrics import samples, value
 from manager.orchestrator.config_gc import in_use
 from node_agent.network.plan.proxy_ports import assign
 from pyswarm.api import Empty, InfoResponse, NodeCommand, RemoveRequest
@@ -24,6 +23,7 @@ from pyswarm.status.up_to_date import same_work
 from tests.unit import rounds
 from tests.unit.test_assignments import Cell
 from tests.unit.test_people import ROOT, SHOP, cluster, of, service
+from tests.unit.test_rest_metrics import samples, value
 
 USERS = "secrets: {users: {content: 'ann:$$6$$salt$$hash'}, md5: {content: 'ann:$$apr1$$salt$$hash'}}\n"
 
@@ -295,7 +295,9 @@ async def test_each_nodes_requests_become_metrics():
     async with cluster(rounds.node("a"), rounds.node("b")) as c:
         web = await c.create(ROOT, service=routed(service(), "a.test/api"))
         for id, requests in (("a", 7), ("b", 5)):
-            counted = RouteTraffic(service_id=web.id, host="a.test", path="/api", requests=requests, errors=2, latency=0.25)
+            counted = RouteTraffic(
+                service_id=web.id, host="a.test", path="/api", requests=requests, errors=2, latency=0.25
+            )
             c.leader.dispatcher.proxies[id] = ProxyReport(routes=(counted,))
         domains = (await c.api.domains(Empty(), ROOT)).domains
         name = c.leader.controller.state.view.hostname("b")

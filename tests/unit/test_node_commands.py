@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from node_agent.commands.containers import ContainerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
-from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.node import NodeCommands
+from node_agent.commands.proxy import ProxyCommands
 from node_agent.commands.volumes import VolumeCommands
 from pyswarm.api import node_commands
 from pyswarm.api.node_commands import NodeRequest, read
