@@ -210,8 +210,10 @@ class VolumeMoves:
             if arrival.done():
                 await receiver.prepare(whole=not since)
                 await self.direct.take(arrival.result(), receiver)
+            elif (piece := first.result()) is None:
+                raise Unavailable("the connection between the nodes was lost before the transfer began")
             else:
-                await receiver.receive(_with(first.result(), pieces), whole=not since)
+                await receiver.receive(_with(piece, pieces), whole=not since)
 
     @asynccontextmanager
     async def _receiving(
@@ -375,8 +377,7 @@ def _sync(path: Path) -> None:
     subprocess.run(("sync", "--file-system", str(path)), check=False)
 
 
-async def _with(first: Piece | None, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:
-    if first is not None:
-        yield first
-        async for piece in rest:
-            yield piece
+async def _with(first: Piece, rest: AsyncIterator[Piece]) -> AsyncGenerator[Piece]:
+    yield first
+    async for piece in rest:
+        yield piece

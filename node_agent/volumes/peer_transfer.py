@@ -18,14 +18,14 @@ import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Executor, ThreadPoolExecutor
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from io import FileIO
 from pathlib import Path
 
 from node_agent.volumes.copy import Pass, VolumeReceiver, VolumeSender
 from pyswarm.clock import Clock
-from pyswarm.concurrency import Background, run_concurrently, until_first
+from pyswarm.concurrency import Background, run_concurrently, until_first, within
 from pyswarm.errors import PyswarmError, Unavailable
 from pyswarm.transport import pki
 
@@ -34,6 +34,8 @@ log = logging.getLogger(__name__)
 REACH = 1.0
 """Connect timeout in seconds. Nodes that cannot reach each other wait this long at most once per `AGAIN` seconds."""
 AGAIN = 600.0
+EARLY = 3.0
+"""Seconds that a sender may arrive before its transfer is expected: the manager instructs both nodes at once."""
 MOST = 16
 """Maximum number of concurrent connections."""
 _BLOCK = 256 * 1024
@@ -72,6 +74,8 @@ class Direct:
         self._clock = clock
         self._threads = ThreadPoolExecutor(MOST, "volume")
         self._expected: dict[ExpectedTransfer, asyncio.Future[ssl.SSLSocket]] = {}
+        self._announced = asyncio.Event()
+        """Set when a transfer is added to `_expected`."""
         self._listening = Background()
         """Runs the listener while any pass is expected."""
         self._unreached: dict[str, float] = {}
@@ -85,6 +89,7 @@ class Direct:
         if not self._expected:
             self._listening.start(self._listen(), "listen for volumes")
         arrival = self._expected[coming] = asyncio.get_running_loop().create_future()
+        self._announced.set()
         try:
             yield arrival
         finally:
@@ -121,12 +126,20 @@ class Direct:
             log.info("a connection for a volume was refused: %s", error)
             caller.close()
             return
-        arrival = self._expected.get(coming)
-        if arrival is None or arrival.done():
-            log.info("nobody waits for %s", coming)
-            connection.close()
-        else:
-            arrival.set_result(connection)
+        with ExitStack() as refuse:
+            refuse.callback(connection.close)
+            await within(EARLY, self._until_expected(coming))
+            arrival = self._expected.get(coming)
+            if arrival is None or arrival.done():
+                log.info("refused an unexpected transfer of volume %s from node %s", coming.name, coming.node)
+            else:
+                arrival.set_result(connection)
+                refuse.pop_all()
+
+    async def _until_expected(self, coming: ExpectedTransfer) -> None:
+        while coming not in self._expected:
+            self._announced.clear()
+            await self._announced.wait()
 
     def _read_greeting(self, caller: socket.socket) -> tuple[ssl.SSLSocket, ExpectedTransfer]:
         """Accept TLS and read the header line. The sender's identity comes from its certificate, not from the

@@ -128,3 +128,31 @@ async def test_pieces_come_where_there_is_no_way(pair: Pair, tmp_path: Path) -> 
         await moves.receive_from("one", "data", "1", "", pieces)
     await moves.settle("data", {})
     assert await moves.digest("data") == await digest(pair.here)
+
+
+async def test_a_sender_may_connect_before_its_transfer_is_expected(pair: Pair) -> None:
+    """The port is already open when another volume is arriving at the same time."""
+    async with (
+        asyncio.timeout(30),
+        pair.ends["two"].expect(ExpectedTransfer(node="one", name="wal", number="1")),
+    ):
+        connection = await pair.reach()
+        assert connection is not None
+        await asyncio.sleep(0.2)  # for the receiver to read the header line
+        async with run_concurrently(pair.take()) as (taking,), pair.sender.making("1") as made:
+            await pair.ends["one"].send(connection, pair.sender, made)
+            await taking
+    assert await digest(pair.there) == await digest(pair.here)
+
+
+async def test_a_sender_that_never_got_through_is_a_failure_to_retry(pair: Pair, tmp_path: Path) -> None:
+    """A sender whose direct connection was dropped ends the relayed stream without any data."""
+
+    async def nothing():
+        for piece in ():
+            yield piece
+
+    moves = VolumeMoves(tmp_path / "volumes", lambda name: (), CLOCK)
+    moves.direct = pair.ends["two"]
+    with pytest.raises(Unavailable, match="connection"):
+        await moves.receive_from("one", "data", "1", "", nothing(), blocks=True)
