@@ -1062,6 +1062,8 @@ class ProxyService(Message):
     """Sorted by task id."""
     secrets: tuple[Secret, ...] = ()
     """The secrets that the routes name in `basic_auth`."""
+    rolled_back: bool = False
+    """Whether a rollback restored its routes. Another service may have got one of their addresses in the meantime."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -38,6 +38,7 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         routes=service.spec.domains,
         targets=tuple(sorted(targets, key=lambda target: target.task_id)),
         secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
+        rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
     )
 
 

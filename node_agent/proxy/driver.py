@@ -46,7 +46,8 @@ class Driver:
 
     @property
     def needs_retry(self) -> bool:
-        return bool(self._held or self._failure)
+        """Whether the last table is not fully in effect, or HAProxy has exited."""
+        return bool(self._held or self._failure) or (self._layout is not None and not self._haproxy.pid)
 
     def apply(self, table: ProxyTable, reach: Mapping[Endpoint, Endpoint]) -> None:
         """Make HAProxy serve the table. A failure becomes part of the report. `reach` maps the tasks' endpoints to
@@ -70,9 +71,10 @@ class Driver:
         self._layout, self._held = None, {}
 
     def _plan_sites(self, services: Iterable[ProxyService], reach: Mapping[Endpoint, Endpoint]) -> list[Site]:
-        """Return all sites, planning only those of the services that have changed."""
+        """Return all sites, planning only those of the services that have changed. Those that a rollback
+        restored come last, so that they cannot take an address back."""
         known, self._sites = self._sites, {}
-        for service in services:
+        for service in sorted(services, key=lambda each: each.rolled_back):
             planned = known.get(service.service_id)
             if planned is None or planned[0] is not service:
                 planned = (service, *layout.sites_of(service, reach))

@@ -131,7 +131,7 @@ class Proxy:
         await within(seconds, first_result(self._pending.wait(), self._exit()))
 
     async def _exit(self) -> None:
-        """Wait until HAProxy exits, and then ask for a new one. Waits forever if none runs."""
+        """Wait until HAProxy exits. Waits forever if none runs."""
         if not (pid := self._haproxy.pid):
             await asyncio.Event().wait()
         with suppress(ProcessLookupError):
@@ -142,4 +142,3 @@ class Proxy:
                 os.close(descriptor)
         _log.warning("the proxy has exited: starting it again")
         await asyncio.sleep(RESTART_PAUSE)
-        self._pending.set()

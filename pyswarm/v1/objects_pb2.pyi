@@ -1904,18 +1904,20 @@ class ProxyTarget(_message.Message):
     def __init__(self, task_id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., weight: _Optional[int] = ...) -> None: ...
 
 class ProxyService(_message.Message):
-    __slots__ = ("service_id", "name", "routes", "targets", "secrets")
+    __slots__ = ("service_id", "name", "routes", "targets", "secrets", "rolled_back")
     SERVICE_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROUTES_FIELD_NUMBER: _ClassVar[int]
     TARGETS_FIELD_NUMBER: _ClassVar[int]
     SECRETS_FIELD_NUMBER: _ClassVar[int]
+    ROLLED_BACK_FIELD_NUMBER: _ClassVar[int]
     service_id: str
     name: str
     routes: _containers.RepeatedCompositeFieldContainer[Route]
     targets: _containers.RepeatedCompositeFieldContainer[ProxyTarget]
     secrets: _containers.RepeatedCompositeFieldContainer[Secret]
-    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ...) -> None: ...
+    rolled_back: bool
+    def __init__(self, service_id: _Optional[str] = ..., name: _Optional[str] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., targets: _Optional[_Iterable[_Union[ProxyTarget, _Mapping]]] = ..., secrets: _Optional[_Iterable[_Union[Secret, _Mapping]]] = ..., rolled_back: _Optional[bool] = ...) -> None: ...
 
 class ProxyCertificate(_message.Message):
     __slots__ = ("id", "names", "chain", "key")

@@ -22,6 +22,7 @@ MAX_ROUTES = 1000
 MAX_HEADERS, MAX_TEXT, MAX_ALLOWED = 32, 2048, 1000
 MAX_HEADER_BYTES = 4096
 """The limit for all headers that a route sets in one direction. The proxy reserves buffer space for them."""
+MAX_BODY_SIZE = 1 << 40
 MAX_TIMEOUT = 7 * 24 * 3600.0
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST = re.compile(rf"(?:\*\.)?(?:{_LABEL}\.)*{_LABEL}")
@@ -29,7 +30,11 @@ _PATH = re.compile(r"/|(?:/(?!\.\.?(?:/|\Z))[A-Za-z0-9._~@:+=-]+)+")
 _URL = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+(?:/[A-Za-z0-9._~@:+=%/-]*)?")
 _HEADER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 _FRAMING = ("connection", "content-length", "te", "transfer-encoding", "upgrade")
-_USER = re.compile(r"([A-Za-z0-9._@+-]+):(\$(?:2[aby]|5|6|y)\$[A-Za-z0-9./$=]+)")
+MAX_USERS = 200
+_BCRYPT = r"\$2[aby]\$(?:0[4-9]|10)\$[A-Za-z0-9./]{53}"
+_SHA_CRYPT = r"\$[56]\$(?:rounds=[1-9][0-9]{3,4}\$)?[A-Za-z0-9./]{1,16}\$[A-Za-z0-9./]{1,86}"
+_USER = re.compile(rf"([A-Za-z0-9._@+-]{{1,255}}):({_BCRYPT}|{_SHA_CRYPT})")
+"""The proxy computes the hash for each request and serves nothing else meanwhile, so its cost is limited."""
 
 
 def canonical_host(text: str) -> str:
@@ -80,12 +85,14 @@ def basic_auth_users(data: bytes) -> Mapping[str, str]:
         found = _USER.fullmatch(line.strip())
         if found is None:
             raise Invalid(
-                f"line {number} is not `user:hash` with a bcrypt or SHA-crypt hash: "
+                f"line {number} is not `user:hash` with a bcrypt hash of cost 10 or less, or a SHA-crypt hash: "
                 "create it with `htpasswd -nB USER` or `openssl passwd -6`"
             )
         users[found[1]] = found[2]
     if not users:
         raise Invalid("it names no user: add a line from `htpasswd -nB USER`")
+    if len(users) > MAX_USERS:
+        raise Invalid(f"it names {len(users)} users, and at most {MAX_USERS} are allowed")
     return users
 
 
@@ -135,8 +142,8 @@ def _options(route: Route) -> _Found:
         yield ("redirect",), "must be a host name, or an http:// or https:// URL without a query"
     elif route.redirect == f"https://{route.host}":
         yield ("redirect",), f"{route.host} would redirect to itself"
-    if route.max_body_size < 0:
-        yield ("max_body_size",), "cannot be negative"
+    if not 0 <= route.max_body_size <= MAX_BODY_SIZE:
+        yield ("max_body_size",), "must be at most 1024g; leave it out for no limit"
     if route.max_body_size and route.protocol == "h2c":
         yield ("max_body_size",), "cannot limit h2c, whose streams have no length: remove one of the two"
     if route.timeout is not None and not 1 <= route.timeout <= MAX_TIMEOUT:

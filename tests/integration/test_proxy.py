@@ -9,6 +9,7 @@ import os
 import signal
 import socket
 import ssl
+import string
 import subprocess
 from collections import Counter
 from dataclasses import replace
@@ -21,8 +22,9 @@ import pytest
 from node_agent.network.port_owners import sockets
 from node_agent.proxy import layout
 from pyswarm.objects import ProxyChallenge, ProxyTarget, Secret
-from pyswarm.specs import PortConfig, Route, SecretSpec
+from pyswarm.specs import PortConfig, Route, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
+from pyswarm.validation import domains
 from tests.integration.proxy_rig import PORTS, certificate, client, plain, running, service
 
 REFUSING = ProxyTarget(task_id="refusing", address="127.0.0.1", port=1)
@@ -80,9 +82,35 @@ async def test_the_longest_prefix_of_the_most_exact_host_gets_the_request(rig):
     }
     assert {address: (await rig.seen(address))["task"] for address in expected} == expected
     assert (await rig.seen("shop.test/api", headers={"Host": "SHOP.test.:80"}))["task"] == "api"
-    assert (await rig.seen("shop.test/x", headers={"Host": "shop.test/api"}))["task"] == "site"
+    api.seen.clear()
+    await rig.fetch("shop.test/x", headers={"Host": "shop.test/api"})
+    assert not api.seen
     refused = {"a.b.shop.test": 404, "other.test": 404, "shop.test/x/../api": 400, "shop.test/%2e%2e": 400}
     assert {address: (await rig.fetch(address)).status for address in refused} == refused
+
+
+async def test_a_rollback_does_not_take_an_address_back(rig):
+    former = service("a", [plain("shop.test")], await rig.app("former"), rolled_back=True)
+    await rig.serve(former, service("b", [plain("shop.test")], await rig.app("owner")))
+    assert (await rig.seen("shop.test"))["task"] == "owner"
+
+
+async def test_the_largest_valid_route_is_served(rig):
+    headers = {f"X-{number:02}": "%" * (domains.MAX_HEADER_BYTES // 32 - 4) for number in range(32)}
+    route = plain(
+        ".".join(["a" * 63] * 3) + "/a" * 127,
+        strip_prefix=True,
+        sticky=True,
+        timeout=domains.MAX_TIMEOUT,
+        max_body_size=domains.MAX_BODY_SIZE,
+        request_headers=headers,
+        response_headers=headers,
+        allow=("127.0.0.1", *(f"2001:db8::{number}" for number in range(domains.MAX_ALLOWED - 1))),
+    )
+    assert not list(domains.invalid_fields(ServiceSpec(domains=(route,))))
+    await rig.serve(service("web", [route], await rig.app("web")))
+    response = await rig.fetch(route.address)
+    assert response.headers["X-31"] == (await response.json())["x-31"] == headers["X-31"]
 
 
 async def test_the_service_sees_the_client_and_not_what_it_claims(rig):
@@ -115,7 +143,7 @@ async def test_redirects_and_challenges(rig):
 
 
 async def test_prefixes_are_stripped_and_headers_stay_text(rig):
-    text = """it's "100%[src]" $HOME ${PATH} \\n # if TRUE"""
+    text = """it's "100%[src]" $HOME ${PATH} \\n # if TRUE """ + string.punctuation
     route = plain(
         "shop.test/api/v1",
         strip_prefix=True,
@@ -134,7 +162,8 @@ async def test_prefixes_are_stripped_and_headers_stay_text(rig):
 async def test_addresses_and_passwords_are_checked(rig):
     command = ["openssl", "passwd", "-6", "open sesame"]
     hashed = await asyncio.to_thread(subprocess.check_output, command, text=True)
-    files = {"users": f"\ufeff# staff\r\nann:{hashed}".encode(), "md5": b"ann:$apr1$salt$hash"}
+    odd = f"bob:$2y$04${'9' * 53}\npassword:$5$rounds=1000$.$.\n"
+    files = {"users": f"\ufeff# staff\r\nann:{hashed}{odd}".encode(), "broken": b"ann:$2y$99$salt"}
     routes = [
         plain("shop.test/near", allow=("192.0.2.1", "127.0.0.1/8")),
         plain("shop.test/far", allow=("192.0.2.0/24", "2001:db8::/32")),
@@ -147,7 +176,7 @@ async def test_addresses_and_passwords_are_checked(rig):
         header = {"Authorization": f"Basic {base64.b64encode(login.encode()).decode()}"} if login else {}
         return (await rig.fetch(f"shop.test/{path}", headers=header)).status
 
-    assert [await status(path) for path in ("near", "far", "users", "md5", "missing")] == [
+    assert [await status(path) for path in ("near", "far", "users", "broken", "missing")] == [
         200,
         403,
         200,
@@ -156,7 +185,7 @@ async def test_addresses_and_passwords_are_checked(rig):
     ]
     assert [await status("users", login) for login in ("", "ann:wrong", "bob:open sesame")] == [401] * 3
     [problem] = report.problems
-    assert "secret md5 of service web: line 1" in problem.text and "salt" not in problem.text
+    assert "secret broken of service web: line 1" in problem.text and "salt" not in problem.text
 
 
 async def test_size_and_time_limits(rig):
