@@ -218,6 +218,7 @@ class _Converter:
                 if target in self._services
             ),
             cron=convert_fields.cron(extra.schedule),
+            canary=convert_fields.canary(extra.canary),
             autoscale=convert_fields.autoscale(extra.autoscale),
             volumes_per_slot=extra.volumes_per_slot,
             volumes_move_after=extra.volumes_move_after,

@@ -10,6 +10,7 @@ from pyswarm.specs import (
     Autoscale,
     BackupSpec,
     BlkioDevice,
+    Canary,
     CronSchedule,
     DeviceRequest,
     Driver,
@@ -194,6 +195,12 @@ def autoscale(said: model.AutoscaleRule | None) -> Autoscale | None:
         target=said.target,
         cooldown=said.cooldown,
     )
+
+
+def canary(said: model.CanaryRule | None) -> Canary | None:
+    if said is None:
+        return None
+    return Canary(weight=said.weight, duration=said.duration, max_error_rate=said.max_error_rate)
 
 
 def environment(environment: Mapping[str, str | None]) -> tuple[str, ...]:

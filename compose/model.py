@@ -392,6 +392,15 @@ class AutoscaleRule(Part, extensions=False):
     """Scaling down uses the highest replica count that was needed during this period."""
 
 
+class CanaryRule(Part, extensions=False):
+    weight = given(FRACTION, 0.1)
+    """The share of requests that the new version gets."""
+    duration = called("for", given(Duration(), 300.0))
+    """How long the new version is tried before the update continues."""
+    max_error_rate = given(FRACTION, 0.01)
+    """The update is rolled back if a larger share of the new version's requests fails."""
+
+
 class Domain(Part, extensions=False):
     host = need(TEXT)
     """The host name, optionally with a path: `shop.example.com/api`. `*.example.com` matches any one label."""
@@ -434,6 +443,8 @@ class Pyswarm(Part, extensions=False):
 
     domains = ListOf(short_or("a host name or a mapping", "host", of(Domain)), scalar=True)
     """Host names at which every node serves the service over HTTPS."""
+    canary = maybe(of(CanaryRule))
+    """Tries each new version on a share of the requests to `domains` before the update continues."""
     schedule = maybe(short_or("a cron expression or a mapping", "schedule", of(Schedule)))
     """Runs the service as a scheduled job."""
     autoscale = maybe(of(AutoscaleRule))

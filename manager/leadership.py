@@ -43,7 +43,7 @@ from manager.volumes.replicator import VolumeReplicator
 from pyswarm.clock import Clock, IdSource
 from pyswarm.errors import Unavailable
 from pyswarm.host.spans import timed
-from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, kind_of
+from pyswarm.objects import KINDS, Kind, ManagerStatus, Node, Object, ProxyReport, kind_of
 
 log = logging.getLogger(__name__)
 
@@ -114,9 +114,9 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
     """Act as the leader until leadership is lost. Returns True if it was given up so that another manager can remove
     this one from Raft. Raises any error that made leading impossible."""
     resigned = False
-    meter = Meter()
+    meter, proxies = Meter(), dict[str, ProxyReport]()
     deciding = (
-        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(meter)),
+        *(timed(each, {"plan": "orchestration"}) for each in reconcilers(meter, proxies)),
         timed(Allocator(context.excluded_subnets), {"plan": "allocation"}),
         timed(Scheduler(), {"plan": "scheduling"}),
     )
@@ -146,7 +146,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
         answering,
         context.docker_socket,
     )
-    meter.stats = dispatcher.stats
+    meter.stats, dispatcher.proxies = dispatcher.stats, proxies
     check = partial(check_network, exclude=context.excluded_subnets)
     builder = Builder(check, context.sealer.seal, context.sealer.open)
     control = Control(controller, dispatcher, broker, builder, context.clock, info)

@@ -323,6 +323,11 @@ class Client:
         request = UpdateRequest(kind="service", id=service.id, rollback=True)
         return await self._write_over(service, request, "spec", "previous_spec")
 
+    async def promote(self, service: Service) -> Service:
+        """End the canary phase of an update, which then continues. Raises Invalid if it is not in one."""
+        request = UpdateRequest(kind="service", id=service.id, promote=True)
+        return await self._write_over(service, request, "spec")
+
     async def move(self, volume: Volume, node: str) -> Volume:
         """Start moving the volume and its data to a node (name or id). `Volume.move` reports the progress."""
         request = UpdateRequest(kind="volume", id=volume.id, node=node, move=True)

@@ -341,6 +341,8 @@ class Service(Message):
     """Set when a user removes the service. Its tasks are shut down, and then the record is deleted."""
     same_updates: int = 0
     """Counts updates that did not change the spec, so that, as in Docker, they still produce a new version."""
+    in_canary: bool = False
+    """Whether its update is in the canary phase. This outlasts `update_status`, which each change of `spec` resets."""
 
     @property
     def replicas(self) -> int:

@@ -483,6 +483,18 @@ class Autoscale(Message):
     """A scale-down uses the highest recommendation of this many past seconds."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Canary(Message):
+    """`x-pyswarm.canary`: an update first tries the new version on a share of the requests to the service's domains."""
+
+    weight: float = 0.1
+    """That share, above 0 and below 1."""
+    duration: float = 300.0
+    """Seconds for which it is tried."""
+    max_error_rate: float = 0.01
+    """The highest share of its requests that may fail."""
+
+
 TlsMode = Literal["auto", "acme", "cluster", "secret", "off"]
 
 
@@ -574,6 +586,7 @@ class ServiceSpec(Message):
     """Marks the service as the record of a standalone container (`docker run`). It can be renamed, and Docker's clients
     do not see it as a service. With `remove`, it is deleted when its task exits."""
     domains: tuple[Route, ...] = ()
+    canary: Canary | None = None
 
 
 def domain_secrets(spec: ServiceSpec) -> list[str]:

@@ -63,6 +63,10 @@ async def roll_back(call: Call) -> web.StreamResponse:
     return answer({"id": (await call.client.rollback(await call.named(Service))).id})
 
 
+async def promote(call: Call) -> web.StreamResponse:
+    return answer({"id": (await call.client.promote(await call.named(Service))).id})
+
+
 async def stop(call: Call) -> web.StreamResponse:
     """Stop the service's tasks. They are not replaced until the service is started."""
     found = await call.named(Service)
@@ -87,6 +91,7 @@ ROUTES = (
     Route("POST", "/api/services/{id}/image", update_image, needs="operator"),
     Route("POST", "/api/services/{id}/restart", restart, needs="operator"),
     Route("POST", "/api/services/{id}/rollback", roll_back, needs="operator"),
+    Route("POST", "/api/services/{id}/promote", promote, needs="operator"),
     Route("POST", "/api/services/{id}/stop", stop, needs="operator"),
     Route("POST", "/api/services/{id}/start", start, needs="operator"),
     Route("DELETE", "/api/services/{id}", remove, needs="operator"),

@@ -157,6 +157,19 @@ async def rollback(client: Client, name: str, **options: Any) -> None:
     await converge(client, [changed.id], options, back=True)
 
 
+@service.command()
+@click.argument("name", metavar="SERVICE", shell_complete=complete("service"))
+@click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the service to converge.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
+@click.option("--timeout", type=DURATION, help="Give up waiting after this time, with exit code 1.")
+@connected
+async def promote(client: Client, name: str, **options: Any) -> None:
+    """Accept a service's canary now, and continue its update."""
+    changed = await client.promote(await client.get(Service, name))
+    click.echo(name)
+    await converge(client, [changed.id], options)
+
+
 def _scale(text: str) -> tuple[str, int]:
     name, separator, count = text.partition("=")
     if not separator or not name:

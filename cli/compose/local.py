@@ -309,5 +309,6 @@ def one_off(spec: ServiceSpec, stack: str, what: OneOff) -> ServiceSpec:
         cron=None,
         autoscale=None,
         domains=(),
+        canary=None,
         stopped=False,
     )

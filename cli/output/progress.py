@@ -56,9 +56,10 @@ class _Lines(_View):
         for each in found:
             text = f"{each.name}: {each.running}/{each.desired} {each.verb}"
             reasons = "; ".join(reason_of(lag) for lag in each.lagging[:MOST_REASONS])
+            reasons = each.phase or reasons
             text += f" ({reasons})" if reasons else ""
             lagging = [(lag.name, lag.state, change_key(lag.cause)) for lag in each.lagging[:MOST_REASONS]]
-            key = (each.running, each.desired, each.verb, lagging)
+            key = (each.running, each.desired, each.verb, lagging, each.phase)
             if self._printed.get(each.name) != key:
                 self._printed[each.name] = key
                 print(text, file=self._out, flush=True)
@@ -122,9 +123,10 @@ def block(found: Sequence[Progress], waiting: float, width: int, height: int) ->
         lines.append(
             f"{each.name.ljust(name)}  {bar(each.running, each.desired)} {count} {each.verb}"[:width]
         )
-        reasons = each.lagging[: max(0, min(MOST_REASONS, spare))]
+        reasons = [each.phase] if each.phase else [reason_of(lag) for lag in each.lagging[:MOST_REASONS]]
+        reasons = reasons[: max(0, spare)]
         spare -= len(reasons)
-        lines += [f"{' ' * name}    {reason_of(lag)}"[:width] for lag in reasons]
+        lines += [f"{' ' * name}    {text}"[:width] for text in reasons]
     if waiting > 0 and all(each.verdict == "stable" for each in found):
         lines.append(f"verify: Waiting {waiting:.0f} seconds to verify that tasks are stable..."[:width])
     return lines

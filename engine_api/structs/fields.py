@@ -81,6 +81,7 @@ _SECONDS = frozenset(
         "timeout",
         "starting_deadline",
         "cooldown",
+        "duration",
         "volumes_move_after",
     )
 )

@@ -11,6 +11,7 @@ from dataclasses import replace
 from manager.allocator import check_ports
 from manager.control import query
 from manager.control.domains import check_domains
+from manager.orchestrator.canary import promoted
 from manager.orchestrator.jobs_state import only_retrying
 from manager.planner import Transaction
 from manager.state import View
@@ -35,6 +36,7 @@ from pyswarm.specs import (
     ServiceSpec,
     domain_secrets,
 )
+from pyswarm.status import canary
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.tasks import JOB_KINDS, holds_resources, lost
@@ -239,6 +241,15 @@ def _next_run(tx: Transaction, service: Service, spec: ServiceSpec) -> JobStatus
     if before is None or (before.schedule, before.time_zone) != (after.schedule, after.time_zone):
         return replace(job, scheduled_since=tx.now)
     return job
+
+
+def promote_service(tx: Transaction, service: Service) -> Service:
+    """End the canary phase of the service's update. Raises Invalid if it is not in one."""
+    if canary.current(service) is None:
+        raise Invalid(f"service {service.spec.name} has no canary to promote")
+    changed = promoted(service, tx.now)
+    tx.put(changed)
+    return changed
 
 
 def rollback_service(tx: Transaction, service: Service) -> Service:

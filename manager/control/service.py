@@ -366,6 +366,8 @@ class Control:
     def _update_service(self, tx: Transaction, service: Service, request: UpdateRequest) -> Service:
         if request.rollback:
             return desired.rollback_service(tx, service)
+        if request.promote:
+            return desired.promote_service(tx, service)
         if request.spec.service is None:
             raise Invalid("the update has no service spec")
         spec = request.spec.service

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -19,6 +19,7 @@ from pyswarm.objects import (
     Service,
     Task,
 )
+from pyswarm.status import canary
 from pyswarm.validation.domains import HTTP_PORT
 
 T = TypeVar("T")
@@ -36,10 +37,23 @@ def proxy_service(view: View, service: Service, network_id: str) -> ProxyService
         service_id=service.id,
         name=service.spec.name,
         routes=service.spec.domains,
-        targets=tuple(sorted(targets, key=lambda target: target.task_id)),
+        targets=_weighted(view, service, sorted(targets, key=lambda target: target.task_id)),
         secrets=tuple(filter(None, (view.by_name(Secret, name) for name in passwords))),
         rolled_back=service.update_status is not None and service.update_status.state.startswith("rollback_"),
     )
+
+
+def _weighted(view: View, service: Service, targets: Sequence[ProxyTarget]) -> tuple[ProxyTarget, ...]:
+    """Return the targets with the weights that give a canary its share of the requests."""
+    settings = canary.current(service)
+    if settings is None:
+        return tuple(targets)
+    new = {task.id for task in canary.versions(service, view.tasks_of_service(service.id))[0]}
+    count = sum(target.task_id in new for target in targets)
+    if not 0 < count < len(targets):
+        return tuple(targets)
+    of_new, of_old = canary.weights(settings.weight, count, len(targets) - count)
+    return tuple(replace(target, weight=of_new if target.task_id in new else of_old) for target in targets)
 
 
 def default_port(service: Service, task: Task) -> int:

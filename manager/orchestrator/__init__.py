@@ -1,8 +1,8 @@
 """The reconcilers that decide which tasks run and when. Each is a pure function of a view of the cluster state.
 
-`reconcilers` lists them in the order in which they run within a round: clock correction; volumes; eviction from nodes;
-autoscaling; services; cron; rebalancing; garbage collection; root CA rotation; and domains' certificates. The allocator
-and the scheduler run after them."""
+`reconcilers` lists them in the order in which they run within a round: clock correction; volumes; eviction from
+nodes; autoscaling; canaries; services; cron; rebalancing; garbage collection; root CA rotation; and domains'
+certificates. The allocator and the scheduler run after them."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 from manager.certificates.reconciler import CertificateReconciler
 from manager.orchestrator.autoscale import Autoscaler, Meter, TaskUse
+from manager.orchestrator.canary import CanaryJudge
 from manager.orchestrator.clock_skew import ClockSkewReconciler
 from manager.orchestrator.config_gc import VersionCollector
 from manager.orchestrator.constraints import ConstraintEnforcer
@@ -24,13 +25,17 @@ from manager.orchestrator.volume_migration import VolumeMoves
 from manager.orchestrator.volume_rejoin import RejoinedNodes
 from manager.orchestrator.volume_replication import VolumeFailover
 from manager.state import Reconciler
+from pyswarm.objects import ProxyReport
 
 __all__ = ["Meter", "TaskUse", "reconcilers"]
 
 
-def reconcilers(use: Mapping[str, TaskUse] | None = None) -> tuple[Reconciler, ...]:
+def reconcilers(
+    use: Mapping[str, TaskUse] | None = None, proxies: Mapping[str, ProxyReport] | None = None
+) -> tuple[Reconciler, ...]:
     """Return the orchestrator's reconcilers in order. `use` maps task ids to their resource usage for the autoscaler,
-    and the caller keeps it current. Without it nothing is autoscaled."""
+    and the caller keeps it current. Without it nothing is autoscaled. `proxies` likewise has the report of each
+    node's proxy, for canary releases."""
     return (
         ClockSkewReconciler(),
         RejoinedNodes(),
@@ -40,6 +45,7 @@ def reconcilers(use: Mapping[str, TaskUse] | None = None) -> tuple[Reconciler, .
         ConstraintEnforcer(),
         IdleVolumeDrain(),
         Autoscaler(use if use is not None else {}),
+        CanaryJudge(proxies if proxies is not None else {}),
         ServiceOrchestrator(),
         CronOrchestrator(),
         Rebalancer(),

@@ -109,6 +109,7 @@ def _decided_alike(one: Service, other: Service) -> bool:
     return (one.spec is other.spec or one.spec == other.spec) and (
         one.spec_version == other.spec_version
         and one.update_status == other.update_status
+        and one.in_canary == other.in_canary
         and one.job_status == other.job_status
         and one.replicas == other.replicas
         and one.pending_delete == other.pending_delete

@@ -15,8 +15,8 @@ from manager.orchestrator.tasks import new_task, node_lost, paused
 from manager.scheduler.volume_affinity import one_at_a_time
 from manager.state import Key, Plan, View
 from pyswarm.objects import Reason, Service, Task, TaskState, alive
-from pyswarm.specs import UpdateConfig, update_config
-from pyswarm.status import restarts
+from pyswarm.specs import Canary, UpdateConfig, update_config
+from pyswarm.status import canary, restarts
 from pyswarm.status.reasons import same, task_waiting, with_waiting
 from pyswarm.status.tasks import (
     SELF_ENDED,
@@ -114,7 +114,14 @@ class ServiceContext:
     @property
     def starts_first(self) -> bool:
         """Whether an update starts new tasks before it stops the old ones."""
-        return rollout_config(self.service).order == "start-first" and not self.alone
+        return (
+            rollout_config(self.service).order == "start-first" or self.canary is not None
+        ) and not self.alone
+
+    @property
+    def canary(self) -> Canary | None:
+        """The canary settings while the service's update is in that phase."""
+        return canary.current(self.service)
 
     @cached_property
     def waiting_for(self) -> Reason | None:
@@ -193,13 +200,16 @@ def end(context: ServiceContext, slot: Slot) -> None:
 
 def _hand_over(context: ServiceContext, slot: Slot) -> None:
     """Stop the surplus tasks of a slot. The newest running up-to-date task stays, as do newer tasks that are starting.
-    Until such a task runs, one running task of an older spec may stay too."""
+    Until such a task runs, one running task of an older spec may stay too. In the canary phase, the oldest does."""
     tasks = slot.live
     if len(tasks) < 2:
         return
     clean = [t for t in tasks if context.clean(t)]
     best = next((t for t in reversed(clean) if running(t)), None)
-    if best is not None:
+    stable = next(filter(running, tasks), None) if context.canary is not None and not context.alone else None
+    if stable is not None and not context.clean(stable):
+        keep = [stable, *clean]
+    elif best is not None:
         keep = [t for t in clean if age_order(t) >= age_order(best)]
     elif context.alone and any(holds_resources(t) and t.desired_state > TaskState.READY for t in clean):
         keep = clean  # the service was scaled to one during a start-first update

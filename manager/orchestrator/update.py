@@ -10,6 +10,9 @@ A stop-first update stops the old task only when the new one is prepared: its im
 secrets and networks are in place. A slow or failing pull therefore causes no downtime. A successor that fits only in
 the old task's place gets a `preflight` instead.
 
+A service with `canary` first gets new tasks in only a few slots, next to the old ones. `manager.orchestrator.canary`
+ends that phase.
+
 A task that fills an empty slot and fits on no node neither blocks the update nor counts as a failure. A running task is
 never stopped for a successor that would fit nowhere. An update that was paused for lack of progress resumes by itself.
 
@@ -18,6 +21,7 @@ rollback restores the previous spec and sets `rollback_started`."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
@@ -35,7 +39,9 @@ from manager.orchestrator.slots import (
     rollout_config,
     succeed,
 )
-from pyswarm.objects import Reason, Task, TaskState, UpdateStatus
+from pyswarm.objects import Reason, Service, Task, TaskState, UpdateStatus
+from pyswarm.specs import Canary
+from pyswarm.status import canary
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import (
     reason,
@@ -84,11 +90,12 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
         status = _resume(context, status)
     todo = [slot for slot in slots if _outdated(context, slot)]
     if not updating(context.service):
-        if not todo:
+        if not todo and context.canary is None:
             _switch_over(context, (*slots, *resting))  # for tasks that the last update left waiting
             _make_room(context, slots)
             return
         status = _begin(context, len(todo), status)
+        _begin_canary(context, (*slots, *resting))
     assert status is not None
     if not status.total and todo:
         status = _write(
@@ -106,9 +113,15 @@ def advance(context: ServiceContext, slots: Sequence[Slot], resting: Sequence[Sl
     _switch_over(context, (*slots, *resting))
     if _make_room(context, slots):
         return
+    if context.canary is not None:
+        todo = _canary_slots(context, context.canary, slots, todo)
     obstacle = _start_next(context, todo, len(waiting))
     if obstacle and not waiting and _too_long(context, slots, status):
         _act_on_failure(context, status, _no_progress(context, obstacle))
+    elif context.canary is not None:
+        if not todo and not waiting:
+            share, seconds = canary.percent(context.canary.weight), f"{context.canary.duration:g}"
+            _record_obstacle(context, reason(Code.CANARY, share=share, seconds=seconds))
     elif not todo and not waiting and not _monitored(context, slots, status):
         _complete(context, status)
 
@@ -125,6 +138,24 @@ def _begin(context: ServiceContext, total: int, last: UpdateStatus | None) -> Up
         return _write_reason(context, status, reason(Code.UPDATING))
     status = replace(status, state="rollback_started", rollback_reason=last.rollback_reason)
     return _write_reason(context, status, reason(Code.ROLLING_BACK))
+
+
+def _begin_canary(context: ServiceContext, slots: Sequence[Slot]) -> None:
+    """Enter the canary phase if the service has one, its old tasks serve its domains, and no new task runs yet."""
+    service = context.service
+    if service.spec.canary is None or service.previous_spec is None or not service.previous_spec.domains:
+        return
+    new, old = canary.versions(service, (task for slot in slots for task in slot.tasks))
+    if old and not new and canary.current(begun := replace(service, in_canary=True)) is not None:
+        context.change_service(begun)
+
+
+def _canary_slots(
+    context: ServiceContext, settings: Canary, slots: Sequence[Slot], todo: Sequence[Slot]
+) -> list[Slot]:
+    """Return the slots that still need a new task, so that new tasks carry about as much load as old ones."""
+    needed = math.ceil(round(settings.weight * len(slots), 6)) - (len(slots) - len(todo))
+    return sorted(todo, key=_most_broken_first)[: max(0, needed)]
 
 
 def _can_resume(
@@ -265,27 +296,29 @@ def _act_on_failure(context: ServiceContext, status: UpdateStatus, cause: Reason
     """Roll the update back or pause it, as its `failure_action` says. A failed rollback is always paused."""
     service, now = context.service, context.now
     back = status.state == "rollback_started"
-    if (
-        rollout_config(service).failure_action == "rollback"
-        and not back
-        and service.previous_spec is not None
-    ):
-        rollback = UpdateStatus(state="rollback_started", started_at=now, progressed_at=now)
-        rollback = with_update_reason(rollback, reason(Code.UPDATE_ROLLED_BACK, cause), None, now)
-        context.change_service(
-            replace(
-                service,
-                spec=service.previous_spec,
-                spec_version=service.spec_version + 1,
-                previous_spec=None,
-                previous_spec_version=0,
-                update_status=replace(rollback, rollback_reason=rollback.reason),
-            )
-        )
+    undo = rollout_config(service).failure_action == "rollback" or context.canary is not None
+    if undo and not back and service.previous_spec is not None:
+        context.change_service(rolled_back(service, cause, now))
         return
     paused = replace(status, state="rollback_paused" if back else "paused")
     code = Code.ROLLBACK_PAUSED if back else Code.UPDATE_PAUSED
     _write(context, with_update_reason(paused, reason(code, cause), None, now))
+
+
+def rolled_back(service: Service, cause: Reason, now: float) -> Service:
+    """Return the service with its previous spec restored, because its update has failed."""
+    assert service.previous_spec is not None
+    rollback = UpdateStatus(state="rollback_started", started_at=now, progressed_at=now)
+    rollback = with_update_reason(rollback, reason(Code.UPDATE_ROLLED_BACK, cause), None, now)
+    return replace(
+        service,
+        spec=service.previous_spec,
+        spec_version=service.spec_version + 1,
+        previous_spec=None,
+        previous_spec_version=0,
+        update_status=replace(rollback, rollback_reason=rollback.reason),
+        in_canary=False,
+    )
 
 
 def _failure_cause(

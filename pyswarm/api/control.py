@@ -155,6 +155,8 @@ class UpdateRequest(Message):
     """As in CreateRequest."""
     previous_login: bool = False
     """For services: a spec without registry credentials gets those of the previous spec instead of the current one."""
+    promote: bool = False
+    """For services: end the canary phase and continue the update. `spec` is ignored."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

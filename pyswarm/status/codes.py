@@ -100,6 +100,8 @@ class Code(StrEnum):
     NO_CAPACITY = auto()
     STOP_FIRST = auto()
     VOLUME_EXCLUSIVE = auto()
+    CANARY = auto()
+    CANARY_FAILED = auto()
 
     # Volumes.
     COPIES_MISSING = auto()

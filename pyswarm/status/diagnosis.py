@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
-from pyswarm.objects import Node, NodeState, Service, Task, Volume, terminal, volume_name
+from pyswarm.objects import Node, NodeState, Reason, Service, Task, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import domains, health
 from pyswarm.status.codes import Code
@@ -121,7 +121,7 @@ def judged(found: Service, tasks: Sequence[Task], progress: Progress, cluster: C
     )
     waits_for_volume = any(each.find(Code.WAITING_FOR_VOLUME_NODE) for each in state.reasons)
     todo = (
-        advice(*state.reasons, task_error(last.status) if last else None, name=name),
+        advice(*state.reasons, _canary(found), task_error(last.status) if last else None, name=name),
         _dependency_advice(state),
         *(_restore_advice(each, cluster) for each in volumes),
         "" if waits_for_volume else _rollback_advice(found),
@@ -184,9 +184,15 @@ def _attempts(failed: Sequence[Task], tasks: Sequence[Task], cluster: Cluster) -
 
 def _update(found: Service, progress: Progress) -> Iterable[str]:
     status = found.update_status
+    if status is not None and found.in_canary:
+        yield _sentence(status.message)
     reported = bool(progress.why) and not any(each.reason for each in progress.lagging)
     if status is not None and status.state in (*PAUSED_UPDATE, "rollback_started") and not reported:
         yield _sentence(status.message or status.state.replace("_", " "))
+
+
+def _canary(found: Service) -> Reason | None:
+    return found.update_status.reason if found.update_status is not None and found.in_canary else None
 
 
 def _dependency_advice(state: Health) -> str:

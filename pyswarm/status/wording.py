@@ -147,6 +147,8 @@ TEXT: dict[str, Template] = {
     Code.ROLLBACK_COMPLETED: "rollback completed",  # Docker
     Code.ROLLBACK_PAUSED: "rollback paused due to {cause}",  # Docker
     Code.TASK_FAILED: _with("failure or early termination of task {task}", "cause", ": {cause}"),  # Docker
+    Code.CANARY: "canary: the new version gets {share} of the requests for {seconds} s",
+    Code.CANARY_FAILED: "the canary failing {errors} of {requests} requests, more than {limit}",
     Code.TASK_STUCK: _with("task {task} is {state}", "cause", " ({cause})"),
     Code.NO_PROGRESS: "no progress for {seconds} s: {cause}",  # 0.2.0
     Code.NO_CAPACITY: "waiting for a place: {cause}",  # 0.2.0
@@ -306,6 +308,7 @@ ADVICE: Mapping[str, Template] = {
     Code.PORT_IN_USE: "Stop the program that uses the port, or publish another port.",
     Code.PROXY_NOT_INSTALLED: "Install it on the node with `pyswarm doctor --fix`.",
     Code.PROXY_PORT_HELD: "Stop the program that uses the port. The proxy then starts by itself.",
+    Code.CANARY: "End the wait with `pyswarm service promote {name}` or `pyswarm service rollback {name}`.",
     Code.DOMAIN_NOT_RESOLVED: "Add an A or AAAA record for {host} with the address of a node.",
     Code.DOMAIN_RESOLVES_ELSEWHERE: "Point {host} at the nodes, or forward ports 80 and 443 of {address} to them.",
     Code.CHALLENGE_FAILED: _challenge_advice,

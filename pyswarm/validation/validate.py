@@ -299,6 +299,7 @@ def _service(spec: ServiceSpec) -> Problems:
     yield from _updates(spec)
     yield from _endpoint(spec)
     yield from domains.invalid_fields(spec)
+    yield from _canary(spec)
     yield from _attachments(spec.task)
     if any(d.service == spec.name for d in spec.depends_on):
         yield FieldProblem(("depends_on",), f"{spec.name} cannot depend on itself")
@@ -506,6 +507,19 @@ def _mode(spec: ServiceSpec) -> Problems:
         if mode.kind != "replicated":
             yield FieldProblem(("autoscale",), "only replicated services can be autoscaled")
         yield from _autoscale(spec, spec.autoscale)
+
+
+def _canary(spec: ServiceSpec) -> Problems:
+    if spec.canary is None:
+        return
+    if not spec.domains:
+        yield FieldProblem(("canary",), "needs `domains`, because the proxy splits and measures the requests")
+    if not 0 < spec.canary.weight < 1:
+        yield FieldProblem(("canary",), "weight must be above 0% and below 100%")
+    if not 0 <= spec.canary.max_error_rate <= 1:
+        yield FieldProblem(("canary",), "max_error_rate must be from 0% to 100%")
+    if not 1 <= spec.canary.duration <= 30 * 86_400:
+        yield FieldProblem(("canary",), "`for` must be from 1s to 720h")
 
 
 def _autoscale(spec: ServiceSpec, scale: Autoscale) -> Problems:

@@ -12,7 +12,8 @@ from dataclasses import replace
 from functools import partial
 
 from manager.allocator import Allocator
-from manager.control.desired import create_service, rollback_service, update_service
+from manager.bootstrap import INGRESS
+from manager.control.desired import create_service, promote_service, rollback_service, update_service
 from manager.control.retry import retry_failed
 from manager.control.volumes import bind_volume, restore_volume
 from manager.dispatcher.records import register
@@ -33,9 +34,11 @@ from pyswarm.objects import (
     NodeStatus,
     Object,
     PreflightResult,
+    ProxyReport,
     Service,
     Task,
     TaskState,
+    TaskTraffic,
     Volume,
     VolumeCopy,
     alive,
@@ -43,6 +46,7 @@ from pyswarm.objects import (
 from pyswarm.specs import (
     Autoscale,
     BackupSpec,
+    Canary,
     CronSchedule,
     Dependency,
     Driver,
@@ -58,6 +62,7 @@ from pyswarm.specs import (
     ResourceRequirements,
     Resources,
     RestartPolicy,
+    Route,
     ServiceSpec,
     SpreadPreference,
     UpdateConfig,
@@ -98,8 +103,9 @@ class Stage:
     def __init__(self) -> None:
         self.now = START
         self.use: dict[str, TaskUse] = {}
+        self.proxies: dict[str, ProxyReport] = {}
         self._state = State(SeededIds(1))
-        self._planner = Planner(self._state, (*reconcilers(self.use), Allocator(), Scheduler()))
+        self._planner = Planner(self._state, (*reconcilers(self.use, self.proxies), Allocator(), Scheduler()))
         self._numbers: dict[str, str] = {}
         self._frozen = False
         self._led = True
@@ -152,7 +158,7 @@ class Stage:
         objects = [obj for kind in _ALL for obj in kind(self)]
         self._state = State(SeededIds(int(self.now)))
         self._state.load(objects, 1)
-        self._planner = Planner(self._state, (*reconcilers(self.use), Allocator(), Scheduler()))
+        self._planner = Planner(self._state, (*reconcilers(self.use, self.proxies), Allocator(), Scheduler()))
         self._planner.everything()
         self._round()
 
@@ -330,6 +336,10 @@ class Stage:
         """Create the network `net`, on which services have their fixed addresses."""
         self._put(Network(id="net", spec=NetworkSpec(name="net", ipam=(IpamPool(subnet=said["subnet"]),))))
 
+    def do_ingress(self, names: list[str], said: Mapping[str, str]) -> None:
+        """Create the ingress network, which services with domains need."""
+        self._put(Network(id="ingress", spec=INGRESS))
+
     def do_create(self, names: list[str], said: Mapping[str, str]) -> None:
         for name in names:
             self._change(lambda tx, name=name: create_service(tx, changed(ServiceSpec(name=name), said)))
@@ -358,6 +368,16 @@ class Stage:
     def do_rollback(self, names: list[str], said: Mapping[str, str]) -> None:
         service = self._service(names[0])
         self._change(lambda tx: rollback_service(tx, service))
+
+    def do_promote(self, names: list[str], said: Mapping[str, str]) -> None:
+        service = self._service(names[0])
+        self._change(lambda tx: promote_service(tx, service))
+
+    def do_traffic(self, names: list[str], said: Mapping[str, str]) -> None:
+        """The proxies report the totals of one task: `requests=100 errors=2`."""
+        counts = TaskTraffic(task_id=self._task(names[0]).id, **{key: int(n) for key, n in said.items()})
+        for number, node in enumerate(self.view.nodes()):
+            self.proxies[node.id] = ProxyReport(tasks=() if number else (counts,))
 
     def do_remove(self, names: list[str], said: Mapping[str, str]) -> None:
         self._put(*(replace(self._service(name), pending_delete=True) for name in names))
@@ -553,6 +573,9 @@ def changed(spec: ServiceSpec, said: Mapping[str, str]) -> ServiceSpec:
 
 def _set(spec: ServiceSpec, key: str, value: str) -> ServiceSpec:
     task, mode = spec.task, spec.mode
+    if key == "canary":
+        canary = Canary(weight=float(value), duration=60.0) if value else None
+        return replace(spec, domains=(Route(host=f"{spec.name}.localhost", tls="off"),), canary=canary)
     if key == "mode":
         return replace(spec, mode=replace(mode, kind=_MODES[value]))  # type: ignore[arg-type]
     if key in ("replicas", "max_concurrent", "total_completions"):

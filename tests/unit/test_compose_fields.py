@@ -95,6 +95,7 @@ BESIDE: dict[str, dict[str, Any]] = {
         f"x-pyswarm.schedule.{each}": {"cron": "0 4 * * *"}
         for each in ("time_zone", "concurrency", "history")
     },
+    "x-pyswarm": {"domains": ["a.localhost"]},
     "x-pyswarm.domains.*.key": {"certificate": "users"},
     "x-pyswarm.schedule.starting_deadline": {"cron": "0 4 * * *"},
     "x-pyswarm.volumes_move_after": {"volumes_per_slot": True},

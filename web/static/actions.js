@@ -34,6 +34,8 @@ export async function rollBack(service) {
   if (yes) await act("POST", at(service, "rollback"), {}, `Rolling back ${service.spec.name}.`);
 }
 
+export const promote = (service) => act("POST", at(service, "promote"), {}, `Continuing the update of ${service.spec.name}.`);
+
 export async function stop(service) {
   const yes = await confirm(`Stop ${service.spec.name}?`, { text: "Its tasks stop and are not replaced until you start the service again.", yes: "Stop", danger: true });
   if (yes) await act("POST", at(service, "stop"), {}, `Stopping ${service.spec.name}.`);

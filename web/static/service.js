@@ -1,6 +1,6 @@
 // The view of one service: its status, configuration and actions.
 
-import { remove, restart, rollBack, scale, start, stop, updateImage } from "./actions.js";
+import { promote, remove, restart, rollBack, scale, start, stop, updateImage } from "./actions.js";
 import { chart } from "./chart.js";
 import { byName, cluster, nameOf } from "./cluster.js";
 import { h } from "./dom.js";
@@ -62,6 +62,7 @@ customElements.define(
           ["replicated", "replicated-job"].includes(kind) && h("button", { key: "scale", class: "button", onclick: () => scale(service) }, icon("scale"), "Scale"),
           h("button", { key: "image", class: "button", onclick: () => updateImage(service) }, icon("image"), "Image"),
           h("button", { key: "restart", class: "button", onclick: () => restart(service) }, icon("restart"), "Restart"),
+          service.in_canary && h("button", { key: "promote", class: "button primary", onclick: () => promote(service) }, icon("good"), "Promote"),
           service.previous_spec_version && h("button", { key: "back", class: "button", onclick: () => rollBack(service) }, icon("back"), "Roll back"),
           kind === "replicated" && (stopped ? h("button", { key: "start", class: "button primary", onclick: () => start(service) }, icon("start"), "Start") : h("button", { key: "stop", class: "button", onclick: () => stop(service) }, icon("stop"), "Stop")),
           h("button", { key: "remove", class: "button", onclick: () => remove(service).then((done) => done && go(stackOf(service) ? linkTo.stack(stackOf(service)) : "/stacks")) }, icon("remove"), "Remove"),

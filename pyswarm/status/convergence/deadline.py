@@ -78,7 +78,7 @@ def _standstill(going: Iterable[Progress]) -> str:
 
 def _moves(each: Progress, service: Service, now: float) -> bool:
     """Return whether the service proceeds by itself: a task is starting, or an update is between two batches."""
-    pause = update_config(service.spec.update).delay + monitor(service)
+    pause = update_config(service.spec.update).delay + monitor(service) + _canary_time(service)
     return any(lag.needs == "" for lag in each.lagging) or (updating(service) and now - each.since < pause)
 
 
@@ -86,7 +86,11 @@ def _deadline(service: Service) -> float:
     """Return the seconds without progress after which to stop waiting for a service; 0 means never."""
     config = update_config(service.spec.update)
     said = DEADLINE if config.progress_deadline is None else config.progress_deadline
-    return said and said + config.delay + monitor(service)
+    return said and said + config.delay + monitor(service) + _canary_time(service)
+
+
+def _canary_time(service: Service) -> float:
+    return service.spec.canary.duration if service.spec.canary is not None else 0.0
 
 
 # Names from earlier releases.

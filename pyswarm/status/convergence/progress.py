@@ -86,6 +86,8 @@ class Progress:
     """Nodes that were left out, and why: `w2 is down: ...`."""
     failure: Reason | None = None
     """Why the verdict is `failed`."""
+    phase: str = ""
+    """The canary phase that its update is waiting in, which explains the lagging slots; "" outside it."""
 
     @property
     def works(self) -> bool:
@@ -199,7 +201,16 @@ def _progress(look: _Look) -> Progress:
         failing_task=max(failed, key=lambda t: (t.status.timestamp, t.id)).id if failed else "",
         verb="completed" if is_job(look.service) or over else "running",
         notes=tuple(_notes(look)),
+        phase=_phase(look.service),
     )
+
+
+def _phase(service: Service) -> str:
+    current = (
+        service.update_status.reason if service.update_status is not None and service.in_canary else None
+    )
+    found = current.find(Code.CANARY) if current is not None else None
+    return found.text if found is not None else ""
 
 
 def _judged(look: _Look, base: Progress, rolling_back: bool) -> Progress:

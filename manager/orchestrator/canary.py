@@ -1,0 +1,117 @@
+"""Ends the canary phase of an update by what the proxies measured: it lets the update continue, or rolls it back.
+
+`update` begins the phase, and starts only a few tasks of the new version, next to old ones. The only stored state is
+`Service.in_canary`. The time counts from when the first new task ran, and the proxies count requests by task, so a new
+leader comes to the same verdict."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from manager.orchestrator.update import rolled_back
+from manager.state import Changed, Key, Plan, View
+from pyswarm.objects import ProxyReport, Reason, Service, Task
+from pyswarm.status import canary
+from pyswarm.status.codes import Code
+from pyswarm.status.reasons import reason, task_error
+from pyswarm.status.tasks import SELF_ENDED, ended_at, running_since
+from pyswarm.status.up_to_date import up_to_date
+from pyswarm.validation.constraints import node_matches
+
+LOOK = 2.0
+"""Seconds between looks at the counters, which is how often agents report them."""
+REPORT_WAIT = 30.0
+"""Seconds by which the phase is extended while a proxy has not reported, as after a change of leader."""
+LEAST_ERRORS = 5
+"""Fewer errors never end the phase early."""
+_SIGMAS = 3.0
+
+
+def promoted(service: Service, now: float) -> Service:
+    """Return the service with its canary phase ended, so that its update continues."""
+    status = service.update_status
+    if status is not None and status.state == "updating":
+        status = replace(status, progressed_at=now)
+    return replace(service, in_canary=False, update_status=status)
+
+
+def clearly_above(errors: int, requests: int, limit: float) -> bool:
+    """Return whether so many errors are more than bad luck at an error rate of `limit`."""
+    return errors >= LEAST_ERRORS and errors > requests * limit + _SIGMAS * math.sqrt(
+        requests * limit * (1 - limit)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class CanaryJudge:
+    reports: Mapping[str, ProxyReport]
+    """The latest report of each node's proxy, which the caller keeps current."""
+
+    def keys(self, change: Changed, view: View) -> Iterable[Key]:
+        obj = change.obj
+        service = view.get(Service, obj.service_id) if isinstance(obj, Task) else obj
+        return (("service", service.id),) if isinstance(service, Service) and service.in_canary else ()
+
+    def everything(self, view: View) -> Iterable[Key]:
+        return [("service", service.id) for service in view.services() if service.in_canary]
+
+    def plan(self, view: View, keys: Collection[Key], now: float) -> Plan:
+        plan = Plan()
+        for key in keys:
+            service = view.get(Service, key[1])
+            if service is None or not service.in_canary or service.pending_delete:
+                continue
+            if decided := self._verdict(view, service, now):
+                plan.put(decided)
+            else:
+                plan.wake_at(key, now + LOOK)
+        return plan
+
+    def _verdict(self, view: View, service: Service, now: float) -> Service | None:
+        """Return the service after the phase, or None while it goes on."""
+        settings, tasks = canary.current(service), view.tasks_of_service(service.id)
+        if settings is None:
+            return promoted(service, now)
+        if crash := _crash(service, tasks):
+            return rolled_back(service, crash, now)
+        new, old = canary.versions(service, tasks)
+        if not old:
+            return promoted(service, now)  # there is nothing left to split the requests with
+        if not new:
+            return None
+        requests, errors = self._counts({task.id for task in new})
+        end = min(map(running_since, new)) + settings.duration
+        over = now >= (end if self._all_reported(view) else end + REPORT_WAIT)
+        limit = settings.max_error_rate
+        if clearly_above(errors, requests, limit) or (over and errors > requests * limit):
+            cause = reason(Code.CANARY_FAILED, errors=errors, requests=requests, limit=canary.percent(limit))
+            return rolled_back(service, cause, now)
+        return promoted(service, now) if over else None
+
+    def _counts(self, task_ids: Collection[str]) -> tuple[int, int]:
+        found = [
+            each for report in self.reports.values() for each in report.tasks if each.task_id in task_ids
+        ]
+        return sum(each.requests for each in found), sum(each.errors for each in found)
+
+    def _all_reported(self, view: View) -> bool:
+        selector = view.settings.ingress_node_selector
+        nodes = (node for node in view.nodes() if view.is_ready(node.id) and node_matches(selector, node))
+        return all(node.id in self.reports for node in nodes)
+
+
+def _crash(service: Service, tasks: Sequence[Task]) -> Reason | None:
+    """Return why a task of the new version has ended by itself during the update, if one has."""
+    status = service.update_status
+    if status is None:
+        return None
+    for task in tasks:
+        if (
+            task.status.state in SELF_ENDED
+            and ended_at(task) >= status.started_at
+            and up_to_date(service, task)
+        ):
+            return reason(Code.TASK_FAILED, task_error(task.status), task=task.id)
+    return None

@@ -1,0 +1,86 @@
+"""Canary releases: the Compose key, the proxy's weights, and `service promote`. tests/golden has the update itself."""
+
+from __future__ import annotations
+
+import pytest
+
+from compose.convert import convert_stack
+from compose.errors import ComposeErrors
+from compose.load import load_project
+from manager.dispatcher.proxy_table import proxy_service
+from pyswarm.errors import Invalid
+from pyswarm.specs import Canary
+from pyswarm.status import canary, diagnosis
+from pyswarm.status.convergence.deadline import ProgressDeadline
+from pyswarm.status.convergence.progress import assess
+from pyswarm.status.up_to_date import Known
+from tests.golden.stage import Stage
+
+
+def converted(tmp_path, extension: str):
+    (tmp_path / "compose.yml").write_text(
+        f"services:\n  web:\n    image: web\n    x-pyswarm:\n      {extension}\n"
+    )
+    return convert_stack(load_project([tmp_path / "compose.yml"], environ={}), "shop").services[0]
+
+
+def test_the_compose_key(tmp_path) -> None:
+    spec = converted(
+        tmp_path, "{domains: [a.localhost], canary: {weight: 20%, for: 1m, max_error_rate: 0.5%}}"
+    )
+    assert spec.canary == Canary(weight=0.2, duration=60.0, max_error_rate=0.005)
+
+
+@pytest.mark.parametrize(
+    ("extension", "message"),
+    [
+        ("{canary: {}}", "needs `domains`"),
+        ("{domains: [a.localhost], canary: {weight: 10}}", "below 100%"),
+        ("{domains: [a.localhost], canary: {weight: 0%}}", "above 0%"),
+        ("{domains: [a.localhost], canary: {max_error_rate: 5}}", "from 0% to 100%"),
+        ("{domains: [a.localhost], canary: {for: 0s}}", "from 1s"),
+    ],
+)
+def test_a_bad_canary_is_refused_at_its_line(tmp_path, extension: str, message: str) -> None:
+    with pytest.raises(ComposeErrors, match=rf"(?s)compose.yml:5.*{message}"):
+        converted(tmp_path, extension)
+
+
+@pytest.mark.parametrize("share", [0.01, 0.05, 0.1, 0.25, 0.5, 0.9])
+@pytest.mark.parametrize(("new", "old"), [(1, 1), (1, 2), (1, 10), (2, 3), (5, 50)])
+def test_weights_give_the_new_tasks_their_share(share: float, new: int, old: int) -> None:
+    of_new, of_old = canary.weights(share, new, old)
+    assert min(of_new, of_old) >= 1 and max(of_new, of_old) <= canary.MAX_WEIGHT
+    assert of_new * new / (of_new * new + of_old * old) == pytest.approx(share, rel=0.01)
+
+
+def in_canary() -> Stage:
+    stage = Stage()
+    for line in ("node n1", "ingress", "create web image=a:1 replicas=3 canary=0.1", "update web image=a:2"):
+        stage.do(line)
+    return stage
+
+
+def test_the_proxy_splits_requests_only_until_the_canary_is_promoted() -> None:
+    def weights() -> list[int]:
+        return sorted(
+            each.weight for each in proxy_service(stage.view, next(stage.view.services()), "ingress").targets
+        )
+
+    stage = in_canary()
+    assert weights() == [85, 255, 255, 255]
+    stage.do("promote web")
+    assert weights() == [100, 100, 100]
+    with pytest.raises(Invalid, match="no canary to promote"):
+        stage.do("promote web")
+
+
+def test_a_waiting_command_and_why_know_of_the_canary() -> None:
+    stage = in_canary()
+    service, tasks = next(stage.view.services()), list(stage.view.tasks())
+    known = Known({node.id: node for node in stage.view.nodes()}, {service.id: service})
+    progress, deadline = assess(service, tasks, stage.now, known), ProgressDeadline(stage.now)
+    assert "10% of the requests" in progress.phase
+    assert not any(deadline.over([progress], [service], stage.now + seconds) for seconds in (0, 650))
+    answer = diagnosis.service(service, diagnosis.Cluster(known=known, tasks=tasks, now=stage.now))
+    assert "10% of the requests" in " ".join(answer.said) and "service promote web" in answer.todo[0]
