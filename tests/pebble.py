@@ -23,7 +23,6 @@ context = ssl.create_default_context(cafile=sys.argv[1])
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
 print(opener.open(sys.argv[2], sys.argv[3].encode() or None, 30).read().decode(), end="")
 """
-DNS_API = "http://127.0.0.1:8055"
 
 
 @dataclass(frozen=True)
@@ -37,6 +36,10 @@ class Pebble:
         return f"https://{self.address}:14000/dir"
 
     @property
+    def dns_api(self) -> str:
+        return f"http://{self.address}:8055"
+
+    @property
     def cacert(self) -> Path:
         """The root of the directory's own HTTPS certificate."""
         return self.folder / "https-root.pem"
@@ -46,8 +49,8 @@ class Pebble:
         return self._request(f"https://{self.address}:15000/roots/0")
 
     def resolve(self, host: str, *addresses: str) -> None:
-        self._request(f"{DNS_API}/clear-a", {"host": host})
-        self._request(f"{DNS_API}/add-a", {"host": host, "addresses": addresses})
+        self._request(f"{self.dns_api}/clear-a", {"host": host})
+        self._request(f"{self.dns_api}/add-a", {"host": host, "addresses": addresses})
 
     def count(self, text: str) -> int:
         """Return how often its log has the text."""
@@ -94,7 +97,7 @@ def pebble(
         **settings,
     }
     (folder / "pebble.json").write_text(json.dumps({"pebble": config}))
-    names = ["pebble-challtestsrv", "-dns01=127.0.0.1:8053", "-management=127.0.0.1:8055", "-defaultIPv6="]
+    names = ["pebble-challtestsrv", "-dns01=127.0.0.1:8053", f"-management={address}:8055", "-defaultIPv6="]
     names += [f"-defaultIPv4={address}", "-http01=", "-https01=", "-tlsalpn01="]
     server = ["pebble", "-config", str(folder / "pebble.json"), "-dnsserver", "127.0.0.1:8053"]
     quick = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_AUTHZREUSE": "0", "PEBBLE_WFE_NONCEREJECT": "0"}

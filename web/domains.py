@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from aiohttp import web
 
 from pyswarm.api import Domain
@@ -14,7 +16,7 @@ async def domains(call: Call) -> web.StreamResponse:
     return answer([_domain(each, now) for each in await call.client.domains()])
 
 
-def _domain(domain: Domain, now: float) -> dict[str, object]:
+def _domain(domain: Domain, now: float) -> Mapping[str, object]:
     same = ("host", "address", "url", "service", "state", "tls", "tasks", "requests", "errors", "latency")
     return {name: getattr(domain, name) for name in same} | {
         "certificate": described.certificate(domain),

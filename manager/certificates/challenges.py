@@ -21,6 +21,7 @@ from pyswarm.objects import ProxyReport, Reason
 from pyswarm.specs import AcmeSettings
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
+from pyswarm.validation.domains import HTTP_PORT
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +68,7 @@ async def until_served(
 
     def settled(view: View) -> bool:
         nodes = [node.id for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]
-        return bool(nodes) and all(serves(id) or (id in reports and reports[id].problems) for id in nodes)
+        return bool(nodes) and all(serves(id) or (id in reports and _no_http(reports[id])) for id in nodes)
 
     async def poll() -> None:
         while not await controller.read(settled):  # noqa: ASYNC110 - reports are not commits, so nothing signals them
@@ -77,6 +78,15 @@ async def until_served(
     if not any(map(serves, reports)):
         problem = next((each for report in reports.values() for each in report.problems), None)
         raise AttemptFailed(reason(Code.CHALLENGE_NOT_SERVED, problem))
+
+
+def _no_http(report: ProxyReport) -> bool:
+    """Return whether waiting for this proxy is pointless, because it cannot listen on port 80."""
+    return any(
+        each.code == Code.PROXY_NOT_INSTALLED
+        or (each.code == Code.PROXY_PORT_HELD and each.argument("port") == str(HTTP_PORT))
+        for each in report.problems
+    )
 
 
 async def resolve(host: str) -> list[str]:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from manager.certificates import schedule, sources
 from manager.dispatcher.members import serves_ingress
@@ -16,10 +16,13 @@ from pyswarm.status.codes import Code
 from pyswarm.status.domains import utc
 from pyswarm.status.reasons import reason
 from pyswarm.status.tasks import running
+from pyswarm.validation.domains import HTTP_PORT, HTTPS_PORT
 
 EXPIRY_WARNING = 21 * schedule.DAY
 """A certificate is expiring with this many seconds left, or with a seventh of its life if that is less. Renewal starts
 earlier, so this means that it is failing, or that the certificate is the user's own."""
+_WITHOUT_PROXY = ("0.1.", "0.2.")
+"""The releases whose agents run no proxy."""
 _SEVERITY: tuple[DomainState, ...] = ("failed", "pending", "warning", "idle")
 _Finding = tuple[DomainState, Reason]
 
@@ -37,34 +40,55 @@ def domains(
     return tuple(sorted(found, key=lambda each: (each.host, each.path)))
 
 
+@dataclass(frozen=True, slots=True)
+class _Proxy:
+    """What one node's proxy serves."""
+
+    routes: Collection[tuple[str, str]]
+    certificates: Collection[str]
+    problems: Sequence[Reason]
+
+    def serves(self, route: Route, certified: bool) -> bool:
+        port = str(HTTP_PORT if route.tls == "off" else HTTPS_PORT)
+        held = any(
+            each.code == Code.PROXY_PORT_HELD and each.argument("port") == port for each in self.problems
+        )
+        return (
+            not held
+            and (route.host, route.path) in self.routes
+            and (not certified or route.host in self.certificates)
+        )
+
+
 class _Proxies:
     """The reports of the nodes that should serve domains, indexed once for all routes."""
 
     def __init__(self, view: View, reports: Mapping[str, ProxyReport]) -> None:
-        nodes = [node.id for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]
+        nodes = [node for node in view.nodes() if view.is_ready(node.id) and serves_ingress(view, node)]
         self.traffic: dict[tuple[str, str], list[RouteTraffic]] = defaultdict(list)
-        self._working: list[tuple[set[tuple[str, str]], set[str]]] = []
+        self._proxies: list[_Proxy] = []
         troubled: dict[Reason, list[str]] = defaultdict(list)
-        for id, report in ((id, reports[id]) for id in nodes if id in reports):
+        for node in nodes:
+            if node.description.engine_version.startswith(_WITHOUT_PROXY):
+                continue
+            report = reports.get(node.id, ProxyReport())
             for each in report.routes:
-                self.traffic[each.host, each.path].append(replace(each, node=view.hostname(id)))
+                self.traffic[each.host, each.path].append(replace(each, node=view.hostname(node.id)))
             for problem in report.problems:
-                troubled[replace(problem, since=0.0)].append(view.hostname(id))
-            if not report.problems:
-                self._working.append(({(r.host, r.path) for r in report.routes}, set(report.certificates)))
+                troubled[replace(problem, since=0.0)].append(view.hostname(node.id))
+            routes = {(each.host, each.path) for each in report.routes}
+            self._proxies.append(_Proxy(routes, set(report.certificates), report.problems))
         self._problems = [
             reason(Code.PROXY_PROBLEM, problem, nodes=", ".join(sorted(names)))
             for problem, names in troubled.items()
         ]
 
     def findings(self, route: Route, certified: bool) -> Iterator[_Finding]:
+        lacking = [each for each in self._proxies if not each.serves(route, certified)]
+        coming = not self._proxies or not all(each.problems for each in lacking)
         for problem in self._problems:
-            yield "warning" if self._working else "failed", problem
-        serving = [
-            (route.host, route.path) in routes and (not certified or route.host in certificates)
-            for routes, certificates in self._working
-        ]
-        if not all(serving) or not (serving or self._problems):
+            yield "warning" if coming or len(lacking) < len(self._proxies) else "failed", problem
+        if coming:
             yield "pending", reason(Code.PROXY_PENDING)
 
 

@@ -124,7 +124,7 @@ class CreateRequest(_message.Message):
     def __init__(self, spec: _Optional[_Union[SpecBox, _Mapping]] = ..., idempotency_key: _Optional[str] = ..., resolve_image: _Optional[str] = ...) -> None: ...
 
 class UpdateRequest(_message.Message):
-    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login")
+    __slots__ = ("kind", "id", "version", "spec", "rollback", "node", "move", "back_up", "snapshot", "only", "force", "resolve_image", "previous_login", "promote")
     KIND_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -138,6 +138,7 @@ class UpdateRequest(_message.Message):
     FORCE_FIELD_NUMBER: _ClassVar[int]
     RESOLVE_IMAGE_FIELD_NUMBER: _ClassVar[int]
     PREVIOUS_LOGIN_FIELD_NUMBER: _ClassVar[int]
+    PROMOTE_FIELD_NUMBER: _ClassVar[int]
     kind: str
     id: str
     version: int
@@ -151,7 +152,8 @@ class UpdateRequest(_message.Message):
     force: bool
     resolve_image: str
     previous_login: bool
-    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ...) -> None: ...
+    promote: bool
+    def __init__(self, kind: _Optional[str] = ..., id: _Optional[str] = ..., version: _Optional[int] = ..., spec: _Optional[_Union[SpecBox, _Mapping]] = ..., rollback: _Optional[bool] = ..., node: _Optional[str] = ..., move: _Optional[bool] = ..., back_up: _Optional[bool] = ..., snapshot: _Optional[str] = ..., only: _Optional[bool] = ..., force: _Optional[bool] = ..., resolve_image: _Optional[str] = ..., previous_login: _Optional[bool] = ..., promote: _Optional[bool] = ...) -> None: ...
 
 class RemoveRequest(_message.Message):
     __slots__ = ("kind", "ref", "force")

@@ -607,6 +607,16 @@ class Autoscale(_message.Message):
     cooldown: float
     def __init__(self, min: _Optional[int] = ..., max: _Optional[int] = ..., cpu: _Optional[float] = ..., memory: _Optional[float] = ..., metric: _Optional[str] = ..., target: _Optional[float] = ..., cooldown: _Optional[float] = ...) -> None: ...
 
+class Canary(_message.Message):
+    __slots__ = ("weight", "duration", "max_error_rate")
+    WEIGHT_FIELD_NUMBER: _ClassVar[int]
+    DURATION_FIELD_NUMBER: _ClassVar[int]
+    MAX_ERROR_RATE_FIELD_NUMBER: _ClassVar[int]
+    weight: float
+    duration: float
+    max_error_rate: float
+    def __init__(self, weight: _Optional[float] = ..., duration: _Optional[float] = ..., max_error_rate: _Optional[float] = ...) -> None: ...
+
 class Route(_message.Message):
     __slots__ = ("host", "path", "port", "protocol", "strip_prefix", "redirect", "tls", "certificate", "key", "https_redirect", "max_body_size", "timeout", "request_headers", "response_headers", "sticky", "basic_auth", "allow")
     class RequestHeadersEntry(_message.Message):
@@ -660,7 +670,7 @@ class Route(_message.Message):
     def __init__(self, host: _Optional[str] = ..., path: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., strip_prefix: _Optional[bool] = ..., redirect: _Optional[str] = ..., tls: _Optional[str] = ..., certificate: _Optional[str] = ..., key: _Optional[str] = ..., https_redirect: _Optional[bool] = ..., max_body_size: _Optional[int] = ..., timeout: _Optional[float] = ..., request_headers: _Optional[_Mapping[str, str]] = ..., response_headers: _Optional[_Mapping[str, str]] = ..., sticky: _Optional[bool] = ..., basic_auth: _Optional[str] = ..., allow: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ServiceSpec(_message.Message):
-    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "asked", "standalone", "domains")
+    __slots__ = ("name", "labels", "task", "mode", "update", "rollback", "endpoint", "depends_on", "cron", "autoscale", "volumes_per_slot", "volumes_move_after", "rebalance", "stopped", "pre_deploy", "asked", "standalone", "domains", "canary")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -686,6 +696,7 @@ class ServiceSpec(_message.Message):
     ASKED_FIELD_NUMBER: _ClassVar[int]
     STANDALONE_FIELD_NUMBER: _ClassVar[int]
     DOMAINS_FIELD_NUMBER: _ClassVar[int]
+    CANARY_FIELD_NUMBER: _ClassVar[int]
     name: str
     labels: _containers.ScalarMap[str, str]
     task: TaskSpec
@@ -704,7 +715,8 @@ class ServiceSpec(_message.Message):
     asked: str
     standalone: str
     domains: _containers.RepeatedCompositeFieldContainer[Route]
-    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., cron: _Optional[_Union[CronSchedule, _Mapping]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., volumes_per_slot: _Optional[bool] = ..., volumes_move_after: _Optional[float] = ..., rebalance: _Optional[str] = ..., stopped: _Optional[bool] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., asked: _Optional[str] = ..., standalone: _Optional[str] = ..., domains: _Optional[_Iterable[_Union[Route, _Mapping]]] = ...) -> None: ...
+    canary: Canary
+    def __init__(self, name: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., task: _Optional[_Union[TaskSpec, _Mapping]] = ..., mode: _Optional[_Union[ServiceMode, _Mapping]] = ..., update: _Optional[_Union[UpdateConfig, _Mapping]] = ..., rollback: _Optional[_Union[UpdateConfig, _Mapping]] = ..., endpoint: _Optional[_Union[EndpointSpec, _Mapping]] = ..., depends_on: _Optional[_Iterable[_Union[Dependency, _Mapping]]] = ..., cron: _Optional[_Union[CronSchedule, _Mapping]] = ..., autoscale: _Optional[_Union[Autoscale, _Mapping]] = ..., volumes_per_slot: _Optional[bool] = ..., volumes_move_after: _Optional[float] = ..., rebalance: _Optional[str] = ..., stopped: _Optional[bool] = ..., pre_deploy: _Optional[_Iterable[str]] = ..., asked: _Optional[str] = ..., standalone: _Optional[str] = ..., domains: _Optional[_Iterable[_Union[Route, _Mapping]]] = ..., canary: _Optional[_Union[Canary, _Mapping]] = ...) -> None: ...
 
 class IpamPool(_message.Message):
     __slots__ = ("subnet", "ip_range", "gateway", "aux_addresses")
@@ -1201,7 +1213,7 @@ class AutoscaleStatus(_message.Message):
     def __init__(self, at: _Optional[_Iterable[float]] = ..., replicas: _Optional[_Iterable[int]] = ..., desired: _Optional[int] = ...) -> None: ...
 
 class Service(_message.Message):
-    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates")
+    __slots__ = ("id", "meta", "spec", "spec_version", "previous_spec", "previous_spec_version", "endpoint", "update_status", "job_status", "autoscale_status", "pending_delete", "same_updates", "in_canary")
     ID_FIELD_NUMBER: _ClassVar[int]
     META_FIELD_NUMBER: _ClassVar[int]
     SPEC_FIELD_NUMBER: _ClassVar[int]
@@ -1214,6 +1226,7 @@ class Service(_message.Message):
     AUTOSCALE_STATUS_FIELD_NUMBER: _ClassVar[int]
     PENDING_DELETE_FIELD_NUMBER: _ClassVar[int]
     SAME_UPDATES_FIELD_NUMBER: _ClassVar[int]
+    IN_CANARY_FIELD_NUMBER: _ClassVar[int]
     id: str
     meta: Meta
     spec: ServiceSpec
@@ -1226,7 +1239,8 @@ class Service(_message.Message):
     autoscale_status: AutoscaleStatus
     pending_delete: bool
     same_updates: int
-    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ...) -> None: ...
+    in_canary: bool
+    def __init__(self, id: _Optional[str] = ..., meta: _Optional[_Union[Meta, _Mapping]] = ..., spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., spec_version: _Optional[int] = ..., previous_spec: _Optional[_Union[ServiceSpec, _Mapping]] = ..., previous_spec_version: _Optional[int] = ..., endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., update_status: _Optional[_Union[UpdateStatus, _Mapping]] = ..., job_status: _Optional[_Union[JobStatus, _Mapping]] = ..., autoscale_status: _Optional[_Union[AutoscaleStatus, _Mapping]] = ..., pending_delete: _Optional[bool] = ..., same_updates: _Optional[int] = ..., in_canary: _Optional[bool] = ...) -> None: ...
 
 class NetworkAttachment(_message.Message):
     __slots__ = ("network_id", "addresses", "aliases", "mac_address")

@@ -29,7 +29,7 @@ from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
 from pyswarm.transport import pki
 from tests.memory_store import MemoryStore
-from tests.pebble import DNS_API, Pebble, pebble
+from tests.pebble import Pebble, pebble
 from tests.unit.certifying import Certifying, certifying, cluster, secret, site
 from tests.unit.leader import SEAL
 
@@ -186,7 +186,7 @@ import json, sys, urllib.request
 action, name, value = sys.argv[1:]
 print(action, name, file=open(sys.argv[0] + ".log", "a"))
 path = {{"present": "/set-txt", "cleanup": "/clear-txt"}}[action]
-urllib.request.urlopen("{DNS_API}" + path, json.dumps({{"host": name, "value": value}}).encode())
+urllib.request.urlopen("http://127.0.0.1:8055" + path, json.dumps({{"host": name, "value": value}}).encode())
 """
 
 

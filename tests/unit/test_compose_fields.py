@@ -72,6 +72,7 @@ EXAMPLES: dict[str, Any] = {
     "userns_mode": "host",
     "x-pyswarm.autoscale.cpu": "70%",
     "x-pyswarm.autoscale.memory": "70%",
+    **{f"x-pyswarm.canary.{name}": "70%" for name in ("weight", "max_error_rate")},
     "x-pyswarm.domains.*.allow": ["192.0.2.0/24"],
     "x-pyswarm.domains.*.basic_auth": "users",
     "x-pyswarm.domains.*.https_redirect": False,
@@ -95,7 +96,6 @@ BESIDE: dict[str, dict[str, Any]] = {
         f"x-pyswarm.schedule.{each}": {"cron": "0 4 * * *"}
         for each in ("time_zone", "concurrency", "history")
     },
-    "x-pyswarm": {"domains": ["a.localhost"]},
     "x-pyswarm.domains.*.key": {"certificate": "users"},
     "x-pyswarm.schedule.starting_deadline": {"cron": "0 4 * * *"},
     "x-pyswarm.volumes_move_after": {"volumes_per_slot": True},
@@ -149,6 +149,7 @@ def placed(shape: Shape, path: str, steps: list[str], what: Any) -> Any:
     if isinstance(shape, Obj):
         whole = {key: value(f"{path}.{key}".strip("."), shape.fields[key]) for key in required(shape)}
         whole |= BESIDE.get(path, {}) | BESIDE.get(f"{path}.{step}" if not rest else "", {})
+        whole |= {"domains": ["a.localhost"]} if (path, step) == ("x-pyswarm", "canary") else {}
         inner = placed(shape.fields[step], f"{path}.{step}".strip("."), rest, what)
         whole.pop(step, None)
         return whole if inner is GONE else {**whole, step: inner}
