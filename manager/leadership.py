@@ -172,6 +172,7 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
                 )
             group.create_task(certificates.run())
             group.create_task(control.supervisor.run())
+            group.create_task(control.follower.run())
             group.create_task(roles.run())
             controller.observe(lambda revision, changes: _roles_noticed(roles, changes))
             guard = Guard(control, controller, context.clock)

@@ -374,6 +374,7 @@ class Manager:
             begin_rotation=self._authority.begin_rotation,
             locked=lambda cluster, rotate: self._authority.locked(cluster, rotate=rotate),
             unlock_key=self._authority.unlock_key,
+            inner_socket=str(inner_socket(config)),
         )
 
 

@@ -32,6 +32,7 @@ FILES = {
     "api": (
         api.control,
         api.releases,
+        api.git,
         api.users,
         api.streams,
         api.usage,

@@ -15,6 +15,8 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
 from pyswarm.api import (
+    ChangeGitRequest,
+    ConnectGitRequest,
     CreateRequest,
     DeployRequest,
     DeployResponse,
@@ -30,6 +32,8 @@ from pyswarm.api import (
     GetRequest,
     GetRevisionRequest,
     GetRevisionResponse,
+    GitWebhookKeyRequest,
+    GitWebhookRequest,
     InfoResponse,
     IssueClientRequest,
     IssueClientResponse,
@@ -64,6 +68,7 @@ from pyswarm.objects import (
     Cluster,
     Config,
     ContainerStats,
+    GitSource,
     Kind,
     Network,
     Node,
@@ -402,6 +407,26 @@ class Client:
         """Restore a revision, by default the last one that worked, as a new revision."""
         request = RollbackStackRequest(stack=stack, number=number, dry_run=dry_run)
         return await self._stub.unary("Control.RollbackStack", request, timeout=300)
+
+    async def git_sources(self) -> tuple[GitSource, ...]:
+        """Return the stacks' connections to git repositories."""
+        return (await self._stub.unary("Control.GitSources", Empty())).sources
+
+    async def connect_git(self, request: ConnectGitRequest) -> None:
+        """Have the managers deploy a stack from a repository. Raises Invalid if they cannot read it."""
+        await self._stub.unary("Control.ConnectGit", request, timeout=120)
+
+    async def change_git(self, request: ChangeGitRequest) -> None:
+        await self._stub.unary("Control.ChangeGit", request)
+
+    async def git_webhook_key(self, stack: str, *, rotate: bool = False) -> str:
+        """Return the key with which a git server signs the stack's webhook."""
+        request = GitWebhookKeyRequest(stack=stack, rotate=rotate)
+        return (await self._stub.unary("Control.GitWebhookKey", request)).key
+
+    async def git_webhook(self, request: GitWebhookRequest) -> None:
+        """Pass on a git server's webhook. Raises PermissionDenied unless it is signed with the stack's key."""
+        await self._stub.unary("Control.GitWebhook", request)
 
     async def join_tokens(self, rotate: RotateRequest | None = None) -> JoinTokensResponse:
         """Return the current join tokens, after rotating those that `rotate` selects."""

@@ -707,6 +707,64 @@ class StackRevision(Message):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class GitSettings(Message):
+    """Where in a git repository a stack's files are, and how they are deployed."""
+
+    url: str = ""
+    ref: str = ""
+    """A branch, a tag or a full commit id; "" is the repository's default branch."""
+    path: str = ""
+    """The project's directory in the repository."""
+    files: tuple[str, ...] = ()
+    """The Compose files, relative to `path`; empty for the default names."""
+    profiles: tuple[str, ...] = ()
+    secret: str = ""
+    """The name of the secret that holds the repository's credentials."""
+    follow: bool = False
+    """Whether each new commit is deployed."""
+    poll: float = 60.0
+    """Seconds between checks for a new commit; 0 leaves that to the webhook."""
+    prune: bool = False
+    privileged: bool = False
+    """Whether its services may have access to their nodes, such as bind mounts. Only administrators can allow it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GitSource(Message):
+    """A stack's connection to a git repository. Its id is the stack's name. See `manager.git`."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    settings: GitSettings = field(default_factory=GitSettings)
+    author: str = ""
+    author_id: str = ""
+    """As in `StackRevision`, for the user who connected it. Every fetch and deploy needs their permissions."""
+    inputs: bytes = b""
+    """Its `GitInputs`, encrypted. Empty in every API response."""
+    webhook_key: bytes = b""
+    """Encrypted. Empty in every API response."""
+    host_keys: str = ""
+    """The SSH server's `known_hosts` lines, from the first connection."""
+    paused: bool = False
+    requested: bool = False
+    """Whether a user has asked for the ref's commit to be deployed, even if it was before."""
+    attempt: str = ""
+    """A token for the deploy that is being prepared. The managers accept a deploy from git only with it, and once."""
+    preparing: str = ""
+    """The commit of that attempt."""
+    commit: str = ""
+    """The last commit that was deployed or found broken."""
+    revision: int = 0
+    """The revision that `commit` made; 0 if it is broken."""
+    failure: str = ""
+    """Why `commit` could not be deployed."""
+    warnings: tuple[str, ...] = ()
+    """The warnings about the files of `commit`."""
+    trouble: str = ""
+    """Why the last check failed, if a commit is not to blame. The next check tries again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class JoinTokens(Message):
     worker: str = ""
     """Only the secret part; the CA digest is added when shown."""
@@ -1193,6 +1251,7 @@ Object = (
     | Certificate
     | Issuer
     | StackRevision
+    | GitSource
 )
 Kind = Literal[
     "cluster",
@@ -1206,6 +1265,7 @@ Kind = Literal[
     "certificate",
     "issuer",
     "revision",
+    "git",
 ]
 
 KINDS: Mapping[Kind, type[Object]] = {
@@ -1220,8 +1280,9 @@ KINDS: Mapping[Kind, type[Object]] = {
     "certificate": Certificate,
     "issuer": Issuer,
     "revision": StackRevision,
+    "git": GitSource,
 }
-INTERNAL_KINDS: frozenset[Kind] = frozenset({"certificate", "issuer", "revision"})
+INTERNAL_KINDS: frozenset[Kind] = frozenset({"certificate", "issuer", "revision", "git"})
 """The kinds that List, Get and Events do not serve. Clients see them only through methods of their own."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
@@ -1233,6 +1294,6 @@ def kind_of(obj: Object) -> Kind:
 
 def unique_name(obj: Object) -> str:
     """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
-    if isinstance(obj, (Task, Node, Cluster, Certificate, Issuer, StackRevision)):
+    if isinstance(obj, (Task, Node, Cluster, Certificate, Issuer, StackRevision, GitSource)):
         return ""
     return obj.spec.name

@@ -24,6 +24,7 @@ from pyswarm.errors import Fatal
 from pyswarm.host import nodeconfig, telemetry
 from pyswarm.host.limits import raise_file_limit
 from pyswarm.host.nodeconfig import NodeConfig
+from web import git_webhook
 from web.app import application, serving
 from web.password_auth import PasswordAuth
 
@@ -116,6 +117,7 @@ async def serve(config: NodeConfig, control: str, listening: socket.socket) -> N
     async with Client(control) as client:
         app = application(PasswordAuth(client, clock), clock, anywhere)
         app.on_response_prepare.append(certificate.add_hsts)
+        git_webhook.add_route(app, client)
         silent = Silent(app)
         runner = await serving(app)
         try:

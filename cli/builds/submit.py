@@ -7,7 +7,7 @@ import asyncio
 import io
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
@@ -16,25 +16,57 @@ from cli import credentials
 from cli.app import warn
 from cli.builds import context_archive
 from cli.builds.context_sync import LocalContext
-from pyswarm.api.node_commands import BuildImage, Identified
+from pyswarm.api.node_commands import BuildImage, Identified, build_secret
 from pyswarm.errors import Invalid
 from pyswarm.images.dockerfiles import PACKED
 from pyswarm.images.dockerignore import dockerfile_text
 from pyswarm.remote import node_client
 
 if TYPE_CHECKING:
+    from compose.builds import Build
     from pyswarm.client import Client
 
 
-async def build_on(client: Client, asked: BuildImage, node: str, say: node_client.Say) -> Identified:
-    """Build on a node from a local directory, standard input ("-") or a URL, using this user's registry credentials."""
+def request_for(build: Build) -> BuildImage:
+    """Return the request for a Compose build. One for several platforms is built for the node's own."""
+    return BuildImage(
+        context=build.context,
+        dockerfile=build.dockerfile,
+        dockerfile_inline=build.dockerfile_inline,
+        tags=(build.image, *build.tags),
+        args=build.args,
+        labels=build.labels,
+        target=build.target,
+        cache_from=build.cache_from,
+        no_cache=build.no_cache,
+        pull=build.pull,
+        network=build.network,
+        shm_size=build.shm_size,
+        extra_hosts=build.extra_hosts,
+        additional_contexts=build.additional_contexts,
+        secrets=tuple(build_secret(key, data) for key, data in build.secrets.items()),
+        ssh=build.ssh,
+        ulimits=build.ulimits,
+        platforms=build.platforms if len(build.platforms) == 1 else (),
+    )
+
+
+async def build_on(
+    client: Client,
+    asked: BuildImage,
+    node: str,
+    say: node_client.Say,
+    logins: Mapping[str, str] | None = None,
+) -> Identified:
+    """Build on a node from a local directory, standard input ("-") or a URL. The registry `logins` default to this
+    user's."""
     contexts = asked.additional_contexts
     folders = {name: Path(place).resolve() for name, place in contexts.items() if not _remote(place)}
     travelling = asked.context != "-" and not _remote(asked.context)
     places = {name: f"{PACKED}/{n}" if travelling else str(folders[name]) for n, name in enumerate(folders)}
     asked = replace(
         asked,
-        auths=credentials.registry_auths(warn),
+        auths=credentials.registry_auths(warn) if logins is None else logins,
         ssh=tuple(map(_agent, asked.ssh)),
         additional_contexts={**contexts, **places},
     )

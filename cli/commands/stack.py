@@ -32,7 +32,6 @@ from cli.parsing import values
 from cli.parsing.parameters import DURATION
 from cli.removal import until_gone
 from pyswarm.api import DeployRequest, Release
-from pyswarm.api.node_commands import BuildImage, build_secret
 from pyswarm.docker import human
 from pyswarm.docker.names import did_you_mean
 from pyswarm.errors import Invalid, NotFound, PyswarmError
@@ -53,6 +52,7 @@ STACKS = Layout(columns=("Name", "Services"), others=("Orchestrator", "Namespace
 ENTRIES = {
     "diff": Entry("cli.releases.history:diff", "Show what changed between two revisions of a stack."),
     "export": Entry("cli.releases.export:export", "Print or save the files of a stack's revision."),
+    "git": Entry("cli.releases.git:git", "Manage the git repositories that stacks are deployed from."),
     "history": Entry("cli.releases.history:history", "List the revisions of a stack, newest first."),
     "rollback": Entry("cli.releases.history:rollback", "Return a whole stack to an earlier revision."),
     "run": Entry(
@@ -188,8 +188,42 @@ async def _refuse_foreign_file(client: Client, project: Project, specs: StackSpe
 # ------------------------------------------------------------------------------------------- deploy
 
 
+git_options = option_set(
+    click.option("--git", metavar="URL", help="Have the cluster fetch, build and deploy a git repository."),
+    click.option(
+        "--ref", default="", help="With --git: the branch, tag or commit. Default: the default branch."
+    ),
+    click.option(
+        "--path", default="", metavar="DIR", help="With --git: the project's directory in the repository."
+    ),
+    click.option("--follow", is_flag=True, help="With --git: deploy each new commit."),
+    click.option(
+        "--poll", type=DURATION, help="With --follow: the time between checks (default 1m; 0 for none)."
+    ),
+    click.option(
+        "--git-secret",
+        default="",
+        metavar="SECRET",
+        help="With --git: the secret with a token or an SSH key.",
+    ),
+    click.option(
+        "--privileged", is_flag=True, help="With --git: allow bind mounts and other access to the nodes."
+    ),
+)
+_GIT_ONLY = ("ref", "path", "follow", "poll", "git_secret", "privileged")
+_NOT_WITH_GIT = ("dry_run", "no_build", "resolve_image", "project_directory", "strict", "message")
+
+
+def _refuse_options(names: Sequence[str], problem: str) -> None:
+    context = click.get_current_context()
+    for name in names:
+        if context.get_parameter_source(name) == click.core.ParameterSource.COMMANDLINE:
+            raise click.UsageError(f"--{name.replace('_', '-')} {problem}")
+
+
 @stack.command(context_settings={"allow_interspersed_args": True})
 @compose_options
+@git_options
 @click.option("-d", "--detach/--no-detach", default=False, help="Do not wait for the services to converge.")
 @click.option(
     "--dry-run",
@@ -216,6 +250,13 @@ def deploy(
     **options: Any,
 ) -> None:
     """Deploy a new stack or update an existing stack, atomically."""
+    if options["git"] is not None:
+        from cli.releases.git import deploy_from_git
+
+        _refuse_options(_NOT_WITH_GIT, "cannot be combined with --git")
+        deploy_from_git(name, click.get_current_context().params)
+        return
+    _refuse_options(_GIT_ONLY, "needs --git")
     from compose import deployment
     from compose.sources import Recorder
 
@@ -314,36 +355,15 @@ async def build_all(client: Client, builds: Sequence[Build]) -> None:
 
 async def build_one(client: Client, build: Build, *, quiet: bool = False, node: str = "") -> str:
     """Build one image and return its id. Its whole output is shown at a verbose log level, its end when it fails."""
-    from cli.builds.submit import build_on
+    from cli.builds.submit import build_on, request_for
     from cli.commands.image import nodes_say
     from cli.output.activity import activity, is_interactive
 
     if not quiet and (_verbose() or not is_interactive()):
         click.echo(f"Building {build.image}", err=True)
-    platforms = build.platforms
-    if len(platforms) > 1:
+    if len(build.platforms) > 1:
         warn(f"warning: services.{build.service}.build.platforms: building only for the node's own platform")
-        platforms = ()
-    asked = BuildImage(
-        context=build.context,
-        dockerfile=build.dockerfile,
-        dockerfile_inline=build.dockerfile_inline,
-        tags=(build.image, *build.tags),
-        args=build.args,
-        labels=build.labels,
-        target=build.target,
-        cache_from=build.cache_from,
-        no_cache=build.no_cache,
-        pull=build.pull,
-        network=build.network,
-        shm_size=build.shm_size,
-        extra_hosts=build.extra_hosts,
-        additional_contexts=build.additional_contexts,
-        secrets=tuple(build_secret(key, data) for key, data in build.secrets.items()),
-        ssh=build.ssh,
-        ulimits=build.ulimits,
-        platforms=platforms,
-    )
+    asked = request_for(build)
     lines: deque[str] = deque(maxlen=20)
     clock = current_app().clock
     started = clock.monotonic()

@@ -4,7 +4,8 @@
 # Contacts no mirror if all are installed. `--missing` only prints the missing ones, `--list` all that a node needs.
 set -eu
 packages=(etcd-server runc conmon buildah nftables libnftables1 iproute2 catatonit
-    golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools haproxy)
+    golang-github-containers-common python3 python3-venv mount ca-certificates wireguard-tools haproxy
+    git openssh-client)
 # Every buildah after Debian 12's needs netavark to build images.
 grep -qs '^VERSION_CODENAME=bookworm' /etc/os-release || packages+=(netavark)
 if [ "${1:-}" = --list ]; then
@@ -16,11 +17,11 @@ fi
 examples=(debootstrap curl)
 # Docker's libraries for node are tested with whatever npm there is.
 command -v npm > /dev/null && node=() || node=(nodejs npm)
-dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime git make openssh-server pebble postgresql prometheus redis-server restic systemd xfsprogs btrfs-progs)
+dev=("${node[@]}" busybox-static debian-archive-keyring docker-registry e2fsprogs faketime make openssh-server pebble postgresql prometheus redis-server restic systemd xfsprogs btrfs-progs)
 # Ubuntu has Chromium only as a snap.
 grep -qs '^ID=ubuntu' /etc/os-release || dev+=(chromium fonts-dejavu-core)
-machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs git libfaketime mmdebstrap
-    openssh-client qemu-system-x86 qemu-utils xz-utils)
+machines=(busybox-static curl debian-archive-keyring docker-registry e2fsprogs libfaketime mmdebstrap
+    qemu-system-x86 qemu-utils xz-utils)
 case "${1:-}" in
     --dev) packages+=("${examples[@]}" "${dev[@]}") ;;
     --machines) packages+=("${machines[@]}") ;;

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from compose import deployment
 from compose.builds import Build
+from compose.convert import StackSpecs
 from compose.errors import ComposeErrors
 from compose.load import load_project
 from compose.sources import Recorder
@@ -33,17 +34,19 @@ async def deploy_directory(
     profiles: Sequence[str] = (),
     disk: Files = DISK,
     prune: bool = False,
+    prepare: Callable[[StackSpecs], StackSpecs] = lambda specs: specs,
 ) -> DeployResponse:
     """Load the Compose `files` below `directory`, validate them, `build` their images and deploy them as `release`.
 
     Returns as soon as the managers have accepted the revision; `pyswarm.remote.releases.outcome` waits for the rest.
-    If this raises, nothing has changed and no revision was made. All project files are read through `disk`."""
+    If this raises, nothing has changed and no revision was made. All project files are read through `disk`.
+    `prepare` may change or refuse the specs before anything is built."""
     check_name(stack)
     recorder, environ = Recorder(disk), environ or {}
     try:
         paths = [directory / name for name in files]
         project = load_project(paths, environ=environ, profiles=profiles, disk=recorder)
-        specs = deployment.specs_of(project, stack)
+        specs = prepare(deployment.specs_of(project, stack))
     except ComposeErrors as errors:
         raise Invalid(str(errors)) from None
     release = replace(release, sources=recorder.sources(project, specs, environ, profiles=profiles))

@@ -17,6 +17,7 @@ from pyswarm.objects import (
     KINDS,
     SLOT_OF_LABEL,
     Certificate,
+    GitSource,
     Issuer,
     Kind,
     Network,
@@ -111,6 +112,8 @@ def _live(matches: list[Object]) -> list[Object]:
 def labels_of(obj: Object) -> Mapping[str, str]:
     if isinstance(obj, StackRevision):
         return {STACK_LABEL: obj.stack}
+    if isinstance(obj, GitSource):
+        return {STACK_LABEL: obj.id}
     if isinstance(obj, (Certificate, Issuer)):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels

@@ -12,6 +12,7 @@ import logging
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import TypeVar, cast
 
 from manager.control import desired, nodes, query, removal, stacks, volumes
@@ -23,6 +24,7 @@ from manager.control.auth.users import named as named_user
 from manager.control.certificates import DomainService
 from manager.control.desired import StillThere
 from manager.control.events import Events
+from manager.control.git import GitService
 from manager.control.images import Images, marked_as_built
 from manager.control.logs import stream_logs
 from manager.control.stacks import Builder
@@ -30,6 +32,8 @@ from manager.control.ui_certificate import with_page_key
 from manager.controller import Controller
 from manager.dispatcher.broker import Conversation, LogBroker
 from manager.dispatcher.service import Dispatcher
+from manager.git import sources as git_sources
+from manager.git.follower import GitFollower, Workspace
 from manager.planner import Transaction
 from manager.releases import deploys, history, reading
 from manager.releases.supervisor import RevisionSupervisor
@@ -135,6 +139,8 @@ class ManagerInfo:
     """Returns the cluster record with an unlock key if autolock is on, and a new key if the flag is set."""
     unlock_key: Callable[[Cluster], str]
     """Returns the unlock key as text, or "" without autolock."""
+    inner_socket: str = ""
+    """The path of the socket on which this manager's own processes call the control API."""
 
 
 class Control:
@@ -165,6 +171,11 @@ class Control:
         self.renew_session = people.renew_session
         self.events = Events(controller, clock).stream
         self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs)
+        workspace = Workspace(Path(info.state_dir, "git"), Path(info.run_dir, "git"), info.inner_socket)
+        self.follower = GitFollower(controller, builder, clock, workspace)
+        git = GitService(controller, builder, clock, self.follower)
+        self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
+        self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
 
     def _access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self._clock.now())
@@ -422,13 +433,18 @@ class Control:
     def _deploy(self, tx: Transaction, request: DeployRequest, peer: Peer) -> DeployResponse:
         access = self._access(tx.view, peer)
         access.judge_stack(tx.view, request)
-        return deploys.deploy(tx, self._builder, request, access)
+        if request.release.git_attempt:
+            return git_sources.deploy(tx, self._builder, request, access)
+        return git_sources.with_note(
+            tx.view, request.stack, deploys.deploy(tx, self._builder, request, access)
+        )
 
     async def rollback_stack(self, request: RollbackStackRequest, peer: Peer) -> DeployResponse:
         def roll_back(tx: Transaction) -> DeployResponse:
             access = self._access(tx.view, peer)
             access.judge_stack(tx.view, DeployRequest(stack=request.stack))
-            return deploys.rollback(tx, self._builder, request.stack, request.number, access)
+            response = deploys.rollback(tx, self._builder, request.stack, request.number, access)
+            return git_sources.pause_after_rollback(tx, request.stack, response)
 
         await self.supervisor.advance(request.stack)
         mutation = self._as(peer, roll_back)

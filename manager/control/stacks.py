@@ -28,6 +28,7 @@ from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import (
     SLOT_OF_LABEL,
     Config,
+    GitSource,
     Kind,
     Network,
     Object,
@@ -232,6 +233,8 @@ class Builder:
             "secret": _kept_versions(tx.view, request.stack, "secret", names),
             "config": _kept_versions(tx.view, request.stack, "config", names),
         }
+        if (source := tx.view.get(GitSource, request.stack)) is not None:
+            keep["secret"].add(source.settings.secret)
         return [
             action
             for kind in ("service", "network", "secret", "config")
@@ -367,9 +370,9 @@ def remove_unused_networks(tx: Transaction, stack: str, keep: set[str]) -> list[
 
 def remove_stack(tx: Transaction, stack: str) -> DeployResponse:
     """Remove everything in the stack except its volumes, including its history. Raises NotFound if it is empty."""
-    history = tx.view.revisions(stack)
-    for revision in history:
-        tx.delete(revision)
+    history = [*tx.view.revisions(stack), *filter(None, [tx.view.get(GitSource, stack)])]
+    for record in history:
+        tx.delete(record)
     warnings: list[str] = []
     actions = [
         action

@@ -8,6 +8,7 @@ the table of roles."""
 from pyswarm.api.control import *
 from pyswarm.api.dispatcher import *
 from pyswarm.api.domains import *
+from pyswarm.api.git import *
 from pyswarm.api.membership import *
 from pyswarm.api.methods import *
 from pyswarm.api.releases import *

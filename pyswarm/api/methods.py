@@ -43,6 +43,14 @@ from pyswarm.api.dispatcher import (
     UpdateStatusRequest,
 )
 from pyswarm.api.domains import DomainCAResponse, DomainsResponse, RenewCertificateRequest
+from pyswarm.api.git import (
+    ChangeGitRequest,
+    ConnectGitRequest,
+    GitSourcesResponse,
+    GitWebhookKeyRequest,
+    GitWebhookKeyResponse,
+    GitWebhookRequest,
+)
 from pyswarm.api.membership import (
     IssueRequest,
     IssueResponse,
@@ -127,6 +135,11 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "RollbackStack", RollbackStackRequest, DeployResponse, roles=_CONTROL),
     Method("Control", "Revisions", RevisionsRequest, RevisionsResponse, roles=_CONTROL),
     Method("Control", "GetRevision", GetRevisionRequest, GetRevisionResponse, roles=_CONTROL),
+    Method("Control", "GitSources", Empty, GitSourcesResponse, roles=_CONTROL),
+    Method("Control", "ConnectGit", ConnectGitRequest, Empty, roles=_CONTROL),
+    Method("Control", "ChangeGit", ChangeGitRequest, Empty, roles=_CONTROL),
+    Method("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, roles=_CONTROL),
+    Method("Control", "GitWebhook", GitWebhookRequest, Empty, roles=_CONTROL),
     Method("Control", "Events", EventsRequest, EventMessage, server_stream=True, roles=_CONTROL),
     Method("Control", "Logs", LogsRequest, LogMessage, server_stream=True, roles=_CONTROL),
     Method(

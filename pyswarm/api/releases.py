@@ -60,6 +60,8 @@ class Release(Message):
     """Roll the whole stack back if the revision fails."""
     timeout: float = 0.0
     """Seconds after which the revision has failed if it has not converged; 0 waits for as long as it makes progress."""
+    git_attempt: str = ""
+    """For a deploy that the managers started from a repository: `GitSource.attempt`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

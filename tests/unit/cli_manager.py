@@ -180,6 +180,7 @@ class CliManager:
             controller, dispatcher, broker, Builder(check_network, _same, _same), clock, _facts(self._node_id)
         )
         control.played = self.played
+        self.control = control
         server = grpc.aio.server(options=SERVER_OPTIONS)
         server.add_insecure_port(f"unix:{self.run_dir / 'pyswarm.sock'}")
         add_service(server, "Control", Guard(control, controller, clock), identify_local)

@@ -70,6 +70,11 @@ NEEDS: Mapping[str, PersonRole] = {
     "Deploy": "operator",
     "RemoveStack": "operator",
     "RollbackStack": "operator",
+    "GitSources": "viewer",
+    "ConnectGit": "operator",
+    "ChangeGit": "operator",
+    "GitWebhookKey": "operator",
+    "GitWebhook": "admin",  # the web UI's process passes on what a git server has signed
     "Exec": "operator",
     "JoinTokens": "admin",
     "RotateCA": "admin",
@@ -123,6 +128,10 @@ class Access:
         if self.grants is None or isinstance(obj, (Node, Cluster)) or self.may("viewer", stack_of(obj)):
             return True
         return any(_lent(obj, stack) for stack in self.stacks("viewer"))
+
+    def may_use(self, obj: Object, stack: str) -> bool:
+        """Return whether the user may give the object to one of the stack's services."""
+        return self.may("operator") or stack_of(obj) == stack or _lent(obj, stack)
 
     # ------------------------------------------------------------------------------ writing
 

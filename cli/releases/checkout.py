@@ -1,0 +1,97 @@
+"""Confines a project from a git repository to that repository's files."""
+
+from __future__ import annotations
+
+import errno
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+from compose.builds import Build, in_order
+from compose.convert import StackSpecs
+from compose.paths import is_remote
+from compose.start import DEFAULT_FILES, DISK, OVERRIDE_FILES
+from pyswarm.errors import Invalid
+from pyswarm.objects import GitSettings
+
+_DOCKERFILES = ("Containerfile", "Dockerfile", "dockerfile")
+_URLS = ("https://", "http://", "docker-image://")
+
+
+@dataclass(frozen=True, slots=True)
+class Checkout:
+    """A `compose.start.Files` in which nothing exists outside `root`, whether by path or through a symbolic link."""
+
+    root: Path
+
+    def contains(self, path: str | Path) -> bool:
+        return Path(os.path.realpath(path)).is_relative_to(os.path.realpath(self.root))
+
+    def read(self, path: str, most: int) -> bytes:
+        if not self.contains(path):
+            raise PermissionError(errno.EACCES, "it is outside the repository")
+        return DISK.read(path, most)
+
+    def has(self, path: str) -> bool:
+        return self.contains(path) and DISK.has(path)
+
+    def is_file(self, path: str) -> bool:
+        return self.contains(path) and DISK.is_file(path)
+
+    def compose_files(self, settings: GitSettings) -> list[str]:
+        """Return the names of the files to load. Raises Invalid if there are none."""
+        if settings.files:
+            return list(settings.files)
+        main, override = (
+            [name for name in names if self.is_file(str(self.root / settings.path / name))][:1]
+            for names in (DEFAULT_FILES, OVERRIDE_FILES)
+        )
+        if not main:
+            place = f"the directory {settings.path}" if settings.path else "its top directory"
+            raise Invalid(f"the repository has no Compose file in {place}: see --path and -c")
+        return main + override
+
+    def check(self, specs: StackSpecs, *, privileged: bool) -> None:
+        """Raise Invalid for builds that reach outside the repository, and for bind mounts of its files."""
+        problems = [
+            f"services.{build.service}.build: {problem}"
+            for build in in_order(specs.builds)
+            for problem in self._build_problems(build, privileged)
+        ]
+        bound = [
+            *(
+                (f"service {s.name}", m.source)
+                for s in specs.services
+                for m in s.task.container.mounts
+                if m.type == "bind"
+            ),
+            *((f"volume {v.name}", v.driver.options.get("device", "")) for v in specs.volumes),
+        ]
+        problems += [
+            f"{owner} binds {source}, but the nodes have no checkout of the repository: use a config, or copy the "
+            "files into the image"
+            for owner, source in bound
+            if Path(source).is_relative_to(self.root)
+        ]
+        if problems:
+            raise Invalid("\n".join(problems))
+
+    def _build_problems(self, build: Build, privileged: bool) -> list[str]:
+        problems = ["ssh would use the manager's own keys"] if build.ssh else []
+        if build.network == "host" and not privileged:
+            problems.append("network: host needs a repository that was connected with --privileged")
+        names = (*_DOCKERFILES, *filter(None, [build.dockerfile]))
+        read = ("", ".dockerignore", *names, *(f"{name}.dockerignore" for name in names))
+        for context in (build.context, *build.additional_contexts.values()):
+            if context.startswith(_URLS):
+                outside = build.dockerfile.startswith("/") or ".." in build.dockerfile.split("/")
+                problems += (
+                    [f"{build.dockerfile} is outside {context}"]
+                    if outside and context == build.context
+                    else []
+                )
+            elif is_remote(context) or not Path(context).is_absolute():
+                problems.append(f"{context} is neither in the repository nor an http(s) URL")
+            elif escaping := [path for name in read if not self.contains(path := Path(context, name))]:
+                problems.append(f"{escaping[0]} is outside the repository")
+        return problems

@@ -1,0 +1,229 @@
+"""`pyswarm stack deploy --git` and `pyswarm stack git`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from cli import credentials
+from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
+from cli.commands.stack import stack_argument
+from cli.lazy import LazyGroup
+from cli.output.table import Layout, formatted, row
+from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs
+from pyswarm.docker import human
+from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import GitSettings, GitSource
+from pyswarm.remote import releases
+from pyswarm.validation.git import check_settings
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+# `Any`: the values of a command's options.
+
+LAYOUT = Layout(
+    columns=("Stack", "Repository", "Ref", "State", "Commit", "Revision", "Error"),
+    others=("Path", "Poll", "Author"),
+    quiet="Stack",
+)
+
+
+def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:
+    """Connect the stack to a repository, and show the deploy of its current commit."""
+    check_name(name)
+    settings = GitSettings(
+        url=options["git"],
+        ref=options["ref"],
+        path=options["path"],
+        files=tuple(options["files"]),
+        profiles=tuple(options["profiles"]),
+        secret=options["git_secret"],
+        follow=options["follow"],
+        poll=GitSettings().poll if options["poll"] is None else options["poll"],
+        prune=options["prune"],
+        privileged=options["privileged"],
+    )
+    check_settings(settings)
+    logins = credentials.registry_auths(warn) if options["with_registry_auth"] else {}
+    inputs = GitInputs(variables=_variables(options["env_files"]), logins=logins)
+
+    async def work(client: Client) -> None:
+        former = await _source(client, name)
+        await client.connect_git(ConnectGitRequest(stack=name, settings=settings, inputs=inputs))
+        if settings.follow:
+            click.echo(f"Stack {name} follows {settings.ref or 'the default branch'} of {settings.url}")
+        elif former is not None and former.settings.follow:
+            warn(
+                f"warning: stack {name} no longer follows {former.settings.url}, because --follow was not given"
+            )
+        await _show_deploy(client, name, options)
+
+    current_app().run(work)
+
+
+def _variables(env_files: Sequence[str]) -> dict[str, str]:
+    from cli.compose.files import explained
+    from compose import dotenv
+    from compose.start import read_env_file
+
+    found: dict[str, str] = {}
+    with explained():
+        for path in env_files:
+            found.update(dotenv.parse(read_env_file(path, None), os.environ.get, found))
+    for key, value in found.items():
+        if value != value.encode(errors="replace").decode():
+            raise Invalid(f"the value of {key} is not UTF-8: save the environment file as UTF-8")
+    return found
+
+
+async def _source(client: Client, name: str) -> GitSource | None:
+    return next((each for each in await client.git_sources() if each.id == name), None)
+
+
+async def _show_deploy(client: Client, name: str, options: Mapping[str, Any]) -> None:
+    """Wait until the requested commit is live. Raises an error if it is broken, or was rolled back."""
+    from cli.releases import rollout
+
+    if options["detach"]:
+        return
+    try:
+        async with asyncio.timeout(options.get("timeout") or None):
+            source = await _prepared(client, name, options["quiet"])
+            if source.trouble:
+                raise PyswarmError(source.trouble)
+            if source.failure:
+                raise Invalid(
+                    f"commit {source.commit[:7]} cannot be deployed: {source.failure}\nNothing was changed"
+                )
+            if not source.revision or source.paused != options.get("paused", False):
+                raise PyswarmError(f"the deploy of stack {name} was cancelled")
+            revision = await releases.until(client, name, source.revision, lambda _: True)
+            await rollout.pre_deploy(client, revision, options)
+            await rollout.follow(client, revision, options)
+    except TimeoutError:
+        raise PyswarmError(
+            f"timed out; the managers continue the deploy: see `pyswarm stack history {name}`"
+        ) from None
+    for text in ((await _source(client, name)) or source).warnings:
+        warn(f"warning: {text}")
+    click.echo(f"Commit {source.commit[:7]} is live as revision {source.revision} of {name}")
+
+
+async def _prepared(client: Client, name: str, quiet: bool) -> GitSource:
+    """Return the stack's source once the managers have dealt with the user's request."""
+    shown, failures = "", 0
+    while True:
+        try:
+            source = await _source(client, name)
+        except Unavailable:
+            if (failures := failures + 1) > releases.RECONNECTS:
+                raise
+        else:
+            if source is None:
+                raise NotFound(f"stack {name} was disconnected from its repository")
+            if source.trouble or not source.requested:
+                return source
+            if source.preparing not in ("", shown) and not quiet:
+                warn(f"Loading and building commit {source.preparing[:7]}")
+            shown, failures = source.preparing, 0
+        await asyncio.sleep(releases.POLL)
+
+
+@click.group(cls=LazyGroup, entries={})
+def git() -> None:
+    """Manage the git repositories that stacks are deployed from."""
+
+
+@git.command("ls")
+@format_option
+@click.option("--no-trunc", is_flag=True, help="Do not truncate output.")
+@quiet_option("Only display stack names.")
+@read_only
+async def list_sources(client: Client, format: str, no_trunc: bool, quiet: bool) -> None:
+    """List the stacks that are deployed from git, with their last commit."""
+    full = no_trunc or format in ("json", "yaml")
+    shown = [
+        row(
+            Stack=each.id,
+            Repository=each.settings.url,
+            Ref=each.settings.ref or "HEAD",
+            Path=each.settings.path,
+            Poll=f"{each.settings.poll:g}s",
+            Author=each.author,
+            State=_state(each),
+            Commit=each.commit if full else each.commit[:7],
+            Revision=str(each.revision or ""),
+            Error=error if full else human.ellipsis(" ".join(error.split()), 60),
+        )
+        for each in await client.git_sources()
+        for error in [each.trouble or each.failure]
+    ]
+    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+
+
+def _state(source: GitSource) -> str:
+    if source.preparing or (source.requested and not source.trouble):
+        return f"preparing {source.preparing[:7]}".strip()
+    if not source.settings.follow:
+        return "not following"
+    return "paused" if source.paused else "retrying" if source.trouble else "following"
+
+
+@git.command()
+@stack_argument
+@connected
+async def pause(client: Client, name: str) -> None:
+    """Stop deploying new commits."""
+    await client.change_git(ChangeGitRequest(stack=name, action="pause"))
+    click.echo(name)
+
+
+@git.command()
+@stack_argument
+@connected
+async def resume(client: Client, name: str) -> None:
+    """Deploy new commits again. A commit that was rolled back is not deployed again."""
+    await client.change_git(ChangeGitRequest(stack=name, action="resume"))
+    click.echo(name)
+
+
+@git.command()
+@stack_argument
+@click.option("-d", "--detach", is_flag=True, help="Do not wait for the deploy.")
+@click.option("-q", "--quiet", is_flag=True, help="Suppress progress output.")
+@connected
+async def deploy(client: Client, name: str, **options: Any) -> None:
+    """Deploy the current commit now, even if it failed or was rolled back."""
+    before = await _source(client, name)
+    await client.change_git(ChangeGitRequest(stack=name, action="deploy"))
+    await _show_deploy(client, name, {**options, "paused": before is not None and before.paused})
+
+
+@git.command()
+@stack_argument
+@connected
+async def disconnect(client: Client, name: str) -> None:
+    """Forget a stack's repository. The stack keeps running."""
+    await client.change_git(ChangeGitRequest(stack=name, action="disconnect"))
+    click.echo(name)
+
+
+@git.command()
+@stack_argument
+@click.option("--rotate", is_flag=True, help="Replace the secret.")
+@connected
+async def webhook(client: Client, name: str, rotate: bool) -> None:
+    """Show the URL and secret with which a git server announces a push."""
+    key, info = await client.git_webhook_key(name, rotate=rotate), await client.info()
+    address = info.cluster.spec.ui_addr if info.cluster is not None else ""
+    host, _, port = (address or ":PORT").rpartition(":")
+    host = info.node_addr if host in ("", "0.0.0.0", "[::]") else host
+    click.echo(f"URL:    https://{host}:{port}/hooks/git/{name}\nSecret: {key}")
+    if not address:
+        warn("warning: webhooks need the web UI's port: open it with `pyswarm swarm update --ui-addr :PORT`")

@@ -1,0 +1,97 @@
+"""Loads, builds and deploys one commit: a child process of the leader (`manager.git.follower`).
+
+It reads a `GitJob` from standard input and writes a `GitJobResult` to standard output. All its calls are made on behalf
+of the user who connected the repository."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections import deque
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from cli import credentials
+from cli.builds.parallel import run_builds
+from cli.builds.submit import build_on, request_for
+from cli.releases.checkout import Checkout
+from cli.releases.directory import deploy_directory
+from compose.builds import Build
+from compose.convert import StackSpecs
+from pyswarm.api import DeployResponse, GitJob, GitJobResult, Release
+from pyswarm.client import Client
+from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.images.references import registry_of
+from pyswarm.specs import ServiceSpec
+from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import from_bytes, to_bytes
+
+BUILD_LINES = 15
+"""How many of a failed build's last lines are reported."""
+
+
+async def run(job: GitJob) -> GitJobResult:
+    def shown(text: object) -> str:
+        return str(text).replace(f"{job.checkout}/", "").encode(errors="replace").decode()
+
+    source = job.source
+    author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)
+    try:
+        async with Client(job.control) as client:
+            answer = await _deploy(client.speaking_for(author), job)
+    except (Unavailable, Conflict) as error:
+        return GitJobResult(outcome="interrupted", error=shown(error))
+    except PyswarmError as error:
+        return GitJobResult(outcome="broken", error=shown(error))
+    return GitJobResult(outcome="deployed", warnings=tuple(map(shown, answer.warnings)))
+
+
+async def _deploy(client: Client, job: GitJob) -> DeployResponse:
+    source, settings, checkout = job.source, job.source.settings, Checkout(Path(job.checkout))
+    directory = checkout.root / settings.path
+
+    def prepare(specs: StackSpecs) -> StackSpecs:
+        if not specs.services:
+            raise Invalid("the Compose file has no services")
+        checkout.check(specs, privileged=settings.privileged)
+        return replace(specs, services=tuple(_with_login(each, job.inputs.logins) for each in specs.services))
+
+    return await deploy_directory(
+        client,
+        source.id,
+        directory,
+        checkout.compose_files(settings),
+        Release(
+            trigger="git",
+            commit=source.preparing,
+            message=job.subject,
+            atomic=True,
+            git_attempt=source.attempt,
+        ),
+        lambda builds: run_builds(builds, lambda each: _build(client, each, job.inputs.logins)),
+        environ={"PWD": str(directory), **job.inputs.variables},
+        profiles=settings.profiles,
+        disk=checkout,
+        prune=settings.prune,
+        prepare=prepare,
+    )
+
+
+def _with_login(spec: ServiceSpec, logins: Mapping[str, str]) -> ServiceSpec:
+    registry = registry_of(spec.task.container.image)
+    login = logins.get(credentials.key(registry), "") if registry else ""
+    return replace(spec, task=replace(spec.task, registry_auth=login))
+
+
+async def _build(client: Client, build: Build, logins: Mapping[str, str]) -> None:
+    lines: deque[str] = deque(maxlen=BUILD_LINES)
+    try:
+        await build_on(client, request_for(build), "", lambda line: lines.append(line[:160]), logins=logins)
+    except PyswarmError as error:
+        output = "".join(f"\n  {line}" for line in lines)
+        raise type(error)(f"services.{build.service}.build: {error}{output}") from None
+
+
+if __name__ == "__main__":
+    sys.stdout.buffer.write(to_bytes(asyncio.run(run(from_bytes(GitJob, sys.stdin.buffer.read())))))

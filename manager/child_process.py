@@ -1,0 +1,78 @@
+"""Runs a short-lived program for the leader, with limits on its time and output."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from pyswarm.concurrency import both
+
+KEPT_ERRORS = 4096
+"""The most bytes that are kept of the end of a program's standard error."""
+
+
+class TooMuchOutput(Exception):
+    """A program wrote more than its caller accepts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finished:
+    code: int
+    output: bytes
+    errors: str
+
+
+async def run(
+    command: Sequence[str],
+    *,
+    timeout: float,
+    input: bytes = b"",
+    environment: Mapping[str, str] | None = None,
+    most: int = 1 << 20,
+) -> Finished:
+    """Run the command to its end. Raises TimeoutError, or TooMuchOutput past `most` bytes. The program and its children
+    are killed then, and when the caller is cancelled; the program also when the manager dies."""
+    process = await asyncio.create_subprocess_exec(
+        *("setpriv", "--pdeathsig", "KILL", *command),
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+        env=environment,
+        start_new_session=True,
+        umask=0o022,
+    )
+    assert process.stdin is not None and process.stdout is not None and process.stderr is not None
+    try:
+        async with asyncio.timeout(timeout):
+            process.stdin.write(input)
+            process.stdin.close()
+            output, errors = await both(_all(process.stdout, most), _end(process.stderr))
+            return Finished(await process.wait(), output, errors.decode(errors="replace").strip())
+    except BaseException:
+        with suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        await both(
+            _end(process.stdout), _end(process.stderr)
+        )  # `wait` returns only once the pipes are closed
+        await process.wait()
+        raise
+
+
+async def _all(stream: asyncio.StreamReader, most: int) -> bytes:
+    data = bytearray()
+    while piece := await stream.read(1 << 16):
+        data += piece
+        if len(data) > most:
+            raise TooMuchOutput
+    return bytes(data)
+
+
+async def _end(stream: asyncio.StreamReader) -> bytes:
+    data = b""
+    while piece := await stream.read(1 << 16):
+        data = (data + piece)[-KEPT_ERRORS:]
+    return data

@@ -1,0 +1,151 @@
+"""The Control service's methods for stacks that are deployed from git."""
+
+from __future__ import annotations
+
+import hmac
+import re
+import secrets
+from dataclasses import dataclass, replace
+
+from manager.control.auth.rbac import access_of
+from manager.control.stacks import Builder
+from manager.controller import Controller
+from manager.git import sources
+from manager.git.follower import GitFollower
+from manager.git.remote import GitFailed
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import (
+    ChangeGitRequest,
+    ConnectGitRequest,
+    DeployRequest,
+    Empty,
+    GitSourcesResponse,
+    GitWebhookKeyRequest,
+    GitWebhookKeyResponse,
+    GitWebhookRequest,
+)
+from pyswarm.clock import Clock
+from pyswarm.errors import Invalid, NotFound, PermissionDenied
+from pyswarm.objects import GitSource
+from pyswarm.transport.rpc import Peer
+from pyswarm.transport.wire import to_bytes
+from pyswarm.validation.git import check_settings
+
+MAX_INPUTS = 256 * 1024
+STACK_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
+
+
+@dataclass(frozen=True, slots=True)
+class GitService:
+    controller: Controller
+    builder: Builder
+    clock: Clock
+    follower: GitFollower
+
+    async def sources(self, request: Empty, peer: Peer) -> GitSourcesResponse:
+        def read(view: View) -> GitSourcesResponse:
+            access = access_of(view, peer, self.clock.now())
+            seen = sorted(filter(access.sees, view.all(GitSource)), key=lambda each: each.id)
+            hidden = (replace(each, inputs=b"", webhook_key=b"", attempt="") for each in seen)
+            return GitSourcesResponse(sources=tuple(hidden))
+
+        return await self.controller.read_latest(read)
+
+    async def connect(self, request: ConnectGitRequest, peer: Peer) -> Empty:
+        """Store the connection, once the leader has been able to read the repository with it."""
+        if not STACK_NAME.fullmatch(request.stack):
+            raise Invalid(f"invalid stack name: {request.stack!r}: use at most 63 letters, digits, - and _")
+        check_settings(request.settings)
+        if len(to_bytes(request.inputs)) > MAX_INPUTS:
+            raise Invalid(
+                f"the variables and registry logins exceed {MAX_INPUTS >> 10} KiB: use secrets for large values"
+            )
+        source = await self.controller.read_latest(lambda view: self._new_source(view, request, peer))
+        try:
+            async with self.follower.opened(source) as repository:
+                await repository.head()
+                source = replace(source, host_keys=repository.host_keys)
+        except GitFailed as error:
+            raise Invalid(str(error)) from None
+        await self.controller.submit(lambda tx: tx.put(source))
+        self.follower.check_soon(request.stack)
+        return Empty()
+
+    def _new_source(self, view: View, request: ConnectGitRequest, peer: Peer) -> GitSource:
+        access = access_of(view, peer, self.clock.now())
+        access.judge_stack(view, DeployRequest(stack=request.stack))
+        if request.settings.privileged:
+            access.need("admin", "give a repository access to the nodes")
+        source = GitSource(
+            id=request.stack,
+            settings=request.settings,
+            author=access.name,
+            author_id=access.user_id,
+            inputs=self.builder.seal(to_bytes(request.inputs)),
+            webhook_key=self._new_key(),
+            requested=True,
+        )
+        former = view.get(GitSource, request.stack)
+        if former is None or former.settings.url != request.settings.url:
+            return source
+        return replace(source, webhook_key=former.webhook_key, host_keys=former.host_keys)
+
+    def _new_key(self) -> bytes:
+        return self.builder.seal(secrets.token_hex(32).encode())
+
+    def _own_source(self, tx: Transaction, stack: str, peer: Peer) -> GitSource:
+        access_of(tx.view, peer, tx.now).judge_stack(tx.view, DeployRequest(stack=stack))
+        source = tx.view.get(GitSource, stack)
+        if source is None:
+            raise NotFound(
+                f"stack {stack} has no repository: connect one with `pyswarm stack deploy --git URL --follow {stack}`"
+            )
+        return source
+
+    async def change(self, request: ChangeGitRequest, peer: Peer) -> Empty:
+        def write(tx: Transaction) -> None:
+            source = self._own_source(tx, request.stack, peer)
+            if request.action == "disconnect":
+                tx.delete(source)
+            elif request.action == "deploy":
+                tx.put(replace(source, requested=True, trouble=""))
+            elif not source.settings.follow:
+                raise Invalid(
+                    f"stack {request.stack} does not follow its repository: deploy it with --follow"
+                )
+            elif request.action == "pause":
+                tx.put(replace(sources.idle(source), paused=True))
+            else:
+                tx.put(replace(source, paused=False))
+
+        await self.controller.submit(write)
+        self.follower.check_soon(request.stack)
+        return Empty()
+
+    async def webhook_key(self, request: GitWebhookKeyRequest, peer: Peer) -> GitWebhookKeyResponse:
+        def read_or_rotate(tx: Transaction) -> bytes:
+            source = self._own_source(tx, request.stack, peer)
+            if request.rotate:
+                tx.put(source := replace(source, webhook_key=self._new_key()))
+            return source.webhook_key
+
+        sealed = await self.controller.submit(read_or_rotate)
+        return GitWebhookKeyResponse(key=self.builder.unseal(sealed).decode())
+
+    async def webhook(self, request: GitWebhookRequest, peer: Peer) -> Empty:
+        """Check the repository now. The body is not interpreted, so a replayed request can deploy nothing by itself."""
+        source = await self.controller.read(lambda view: view.get(GitSource, request.stack))
+        if source is None or not _signed(request, self.builder.unseal(source.webhook_key)):
+            raise PermissionDenied(
+                "the request is not signed with the webhook secret of a stack with this name"
+            )
+        self.follower.check_soon(request.stack)
+        return Empty()
+
+
+def _signed(request: GitWebhookRequest, key: bytes) -> bool:
+    signature = "sha256=" + hmac.new(key, request.body, "sha256").hexdigest()
+    return hmac.compare_digest(request.signature.encode(), signature.encode()) or hmac.compare_digest(
+        request.token.encode(), key
+    )

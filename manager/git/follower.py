@@ -1,0 +1,258 @@
+"""Checks the stacks' repositories for new commits and has them deployed, on the leader.
+
+Only the time of the next check is kept in memory. A new leader checks every repository at once, and so repeats an
+attempt that was cut short."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+import math
+import os
+import shutil
+import sys
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from manager import child_process
+from manager.control.stacks import Builder
+from manager.controller import Controller
+from manager.git import remote, sources
+from manager.git.remote import GitFailed, Remote
+from manager.planner import Transaction
+from manager.state import Changed, View
+from pyswarm.api import GitInputs, GitJob, GitJobResult
+from pyswarm.clock import Clock
+from pyswarm.concurrency import within
+from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.objects import GitSource, StackRevision
+from pyswarm.transport.wire import from_bytes, to_bytes
+
+log = logging.getLogger(__name__)
+
+CHECKS, DEPLOYS = 8, 2
+"""How many repositories are asked for their commit, and how many are fetched and built, at the same time."""
+JOB_TIMEOUT = 3600.0
+RETRY, QUICK_RETRIES, SLOW_RETRY = 2.0, 3, 60.0
+"""A failed check is repeated after `RETRY` seconds, times the number of failures. After `QUICK_RETRIES` of those its
+error is stored, and it is repeated at the next poll, or after `SLOW_RETRY` seconds without polling."""
+MAX_ERROR, MAX_WARNINGS = 3000, 20
+
+
+@dataclass(frozen=True, slots=True)
+class Workspace:
+    checkouts: Path
+    private: Path
+    """A directory on a tmpfs, for credentials."""
+    control: str
+    """The socket on which a child process calls the control API."""
+
+
+class GitFollower:
+    def __init__(self, controller: Controller, builder: Builder, clock: Clock, workspace: Workspace) -> None:
+        self._controller = controller
+        self._builder = builder
+        self._clock = clock
+        self._workspace = workspace
+        self._changed = asyncio.Event()
+        self._due: dict[str, float] = {}
+        """When to check each stack next, by the monotonic clock. A stack without an entry is due."""
+        self._failures: dict[str, int] = {}
+        self._checks, self._deploys = asyncio.Semaphore(CHECKS), asyncio.Semaphore(DEPLOYS)
+
+    def check_soon(self, stack: str) -> None:
+        """Check the stack's repository as soon as no other check of it is running."""
+        self._due.pop(stack, None)
+        self._changed.set()
+
+    async def run(self) -> None:
+        """Follow all repositories until cancelled."""
+        for directory in (self._workspace.checkouts, self._workspace.private):
+            await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
+        self._controller.observe(self._observe)
+        running: dict[str, tuple[object, asyncio.Task[None]]] = {}
+        try:
+            async with asyncio.TaskGroup() as group:
+                while True:
+                    self._changed.clear()
+                    wanted, ready = await self._controller.read(_wanted)
+                    for stack, (connection, task) in list(running.items()):
+                        if task.done():
+                            del running[stack]
+                        elif wanted.get(stack) != connection and not task.cancelling():
+                            task.cancel()
+                    now, waiting = self._clock.monotonic(), ready - running.keys()
+                    for stack in sorted(each for each in waiting if self._due.get(each, 0.0) <= now):
+                        task = group.create_task(self._check(stack))
+                        task.add_done_callback(lambda _: self._changed.set())
+                        running[stack] = wanted[stack], task
+                    soonest = min((self._due[each] for each in ready - running.keys()), default=math.inf)
+                    await within(soonest - now if soonest < math.inf else None, self._changed.wait())
+        finally:
+            self._controller.unobserve(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(isinstance(change.obj, (GitSource, StackRevision)) for change in changes):
+            self._changed.set()
+
+    @asynccontextmanager
+    async def opened(self, source: GitSource) -> AsyncGenerator[Remote]:
+        """Yield the source's repository, with the credentials that its author may use now."""
+        secret = await self._controller.read(
+            lambda view: sources.credentials(view, self._builder, source, self._clock.now())
+        )
+        with remote.opened(source.settings, secret, source.host_keys, self._workspace.private) as repository:
+            yield repository
+
+    async def _check(self, stack: str) -> None:
+        """Deploy the stack's commit if it is new. No failure may stop the other stacks, or the leader."""
+        self._due[stack] = self._clock.monotonic() + SLOW_RETRY
+        with suppress(Unavailable, Conflict):
+            source = await self._controller.read(lambda view: view.get(GitSource, stack))
+            if source is None:
+                return
+            try:
+                await self._deploy_if_new(source)
+            except Exception as error:
+                if not isinstance(error, (PyswarmError, OSError)):
+                    log.exception("checking the repository of stack %s failed unexpectedly", stack)
+                await self._failed(source, str(error) or repr(error))
+            else:
+                self._failures.pop(stack, None)
+                self._schedule(stack, source.settings.poll or math.inf)
+
+    def _schedule(self, stack: str, seconds: float) -> None:
+        if stack in self._due:  # otherwise `check_soon` was called during the check
+            self._due[stack] = self._clock.monotonic() + seconds
+
+    async def _failed(self, source: GitSource, error: str) -> None:
+        failures = self._failures[source.id] = self._failures.get(source.id, 0) + 1
+        if failures <= QUICK_RETRIES:
+            self._schedule(source.id, RETRY * failures)
+            return
+        self._schedule(source.id, source.settings.poll or SLOW_RETRY)
+        if not source.trouble:
+            log.warning("stack %s cannot be deployed from git: %s", source.id, error)
+        await self._change(source, partial(_troubled, error[:MAX_ERROR]))
+
+    async def _change(
+        self, source: GitSource, change: Callable[[GitSource, Transaction], GitSource]
+    ) -> GitSource:
+        """Change the stored source and return it. Raises Conflict if it was replaced or removed."""
+
+        def write(tx: Transaction) -> GitSource:
+            stored = tx.view.get(GitSource, source.id)
+            if stored is None or _connection(stored) != _connection(source):
+                raise Conflict(f"the repository of stack {source.id} was changed meanwhile")
+            if (changed := change(stored, tx)) != stored:
+                tx.put(changed)
+            return changed
+
+        return await self._controller.submit(write)
+
+    async def _deploy_if_new(self, source: GitSource) -> None:
+        async with self.opened(source) as repository:
+            async with self._checks:
+                head = await repository.head()
+            if source.requested or head.commit != source.commit:
+                async with self._deploys, self._directory(source.id) as directory:
+                    commit, subject = await repository.fetch(head, directory / "git")
+                    if source.requested or commit != source.commit:
+                        await self._deploy(source, repository, commit, subject, directory)
+                        return
+        if source.trouble or source.attempt:
+            await self._change(source, lambda now, _: replace(now, trouble="", attempt="", preparing=""))
+
+    @asynccontextmanager
+    async def _directory(self, stack: str) -> AsyncGenerator[Path]:
+        """Yield an empty directory. Its name is always the same, so that builds find their previous context."""
+        self._workspace.checkouts.mkdir(mode=0o700, exist_ok=True)
+        directory = self._workspace.checkouts / hashlib.sha256(stack.encode()).hexdigest()[:24]
+        await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
+        directory.mkdir()
+        try:
+            yield directory
+        finally:
+            await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
+
+    async def _deploy(
+        self, source: GitSource, repository: Remote, commit: str, subject: str, directory: Path
+    ) -> None:
+        log.info("deploying commit %s of stack %s", commit[:7], source.id)
+        source = await self._change(source, partial(_begun, commit))
+        if not source.attempt:
+            return
+        try:
+            await repository.check_out(commit, directory / "git", directory / "files")
+        except Invalid as error:
+            result = GitJobResult(outcome="broken", error=str(error))
+        else:
+            result = await self._run_job(source, subject, directory / "files")
+        if result.outcome == "interrupted":
+            raise GitFailed(f"commit {commit[:7]} is not deployed yet: {result.error}")
+        await self._change(source, partial(_concluded, source.attempt, result))
+
+    async def _run_job(self, source: GitSource, subject: str, checkout: Path) -> GitJobResult:
+        job = GitJob(
+            source=replace(source, inputs=b"", webhook_key=b""),
+            inputs=from_bytes(GitInputs, self._builder.unseal(source.inputs)),
+            subject=subject,
+            checkout=str(checkout),
+            control=f"unix:{self._workspace.control}",
+        )
+        environment = {**os.environ, "TMPDIR": str(checkout.parent), "XDG_CACHE_HOME": str(checkout.parent)}
+        command = (sys.executable, "-m", "cli.releases.git_job")
+        try:
+            done = await child_process.run(
+                command, input=to_bytes(job), environment=environment, timeout=JOB_TIMEOUT
+            )
+        except TimeoutError:
+            return GitJobResult(
+                outcome="broken", error=f"its builds took longer than {JOB_TIMEOUT / 60:g} minutes"
+            )
+        if done.code:
+            return GitJobResult(error=done.errors or f"its process ended with code {done.code}")
+        return from_bytes(GitJobResult, done.output)
+
+
+def _connection(source: GitSource) -> object:
+    """Return a value that changes when a running check is obsolete."""
+    return source.settings, source.author_id, source.inputs, source.paused
+
+
+def _wanted(view: View) -> tuple[dict[str, object], set[str]]:
+    """Return each stack's connection, and the stacks that may be checked now."""
+    found = list(view.all(GitSource))
+    return {each.id: _connection(each) for each in found}, {s.id for s in found if sources.may_start(view, s)}
+
+
+def _begun(commit: str, source: GitSource, tx: Transaction) -> GitSource:
+    """Give the source a new attempt, unless a deploy or a rollback during the fetch has made it unwanted."""
+    if not source.requested and (commit == source.commit or not sources.following(source)):
+        return sources.idle(source)
+    return replace(source, attempt=tx.view.new_id(), preparing=commit)
+
+
+def _troubled(error: str, source: GitSource, tx: Transaction) -> GitSource:
+    """Record why checks fail. A user's request is kept only for a stack that is checked again anyway."""
+    return replace(
+        sources.idle(source), trouble=error, requested=source.requested and sources.following(source)
+    )
+
+
+def _concluded(attempt: str, result: GitJobResult, source: GitSource, tx: Transaction) -> GitSource:
+    """Record how a job has ended. One that deployed has already marked its commit as done."""
+    if result.outcome == "deployed":
+        return replace(source, warnings=tuple(each[:500] for each in result.warnings[:MAX_WARNINGS]))
+    if source.attempt != attempt:
+        return source
+    failure = result.error if len(result.error) <= MAX_ERROR else f"{result.error[:MAX_ERROR]}..."
+    log.warning("commit %s of stack %s is broken: %s", source.preparing[:7], source.id, failure)
+    return replace(
+        sources.idle(source), commit=source.preparing, revision=0, failure=failure, warnings=(), trouble=""
+    )

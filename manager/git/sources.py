@@ -1,0 +1,100 @@
+"""The rules for a stack's `GitSource`: when it is checked, what it may do, and how deploys and rollbacks change it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from manager.control.auth.rbac import Access, access_of
+from manager.control.stacks import Builder
+from manager.planner import Transaction
+from manager.releases import deploys
+from manager.state import View
+from pyswarm.api import DeployRequest, DeployResponse
+from pyswarm.errors import Conflict, NotFound, PermissionDenied
+from pyswarm.objects import GitSource, Grant, Secret
+from pyswarm.status.revisions import in_progress
+from pyswarm.transport.rpc import Peer
+
+
+def following(source: GitSource) -> bool:
+    return source.settings.follow and not source.paused
+
+
+def may_start(view: View, source: GitSource) -> bool:
+    """Return whether to look for a commit to deploy. A new commit waits for the outcome of the previous one, and for
+    its rollback. A user's request waits only for `pre_deploy` commands."""
+    revisions = view.revisions(source.id)
+    if source.requested:
+        return not any(each.state == "pre_deploy" for each in revisions)
+    return following(source) and not any(map(in_progress, revisions))
+
+
+def idle(source: GitSource) -> GitSource:
+    """Return the source without its request and attempt, so that the attempt's deploy will be refused."""
+    return replace(source, requested=False, attempt="", preparing="")
+
+
+def credentials(view: View, builder: Builder, source: GitSource, now: float) -> bytes:
+    """Return the value of the source's secret. Raises PermissionDenied unless the user who connected the repository may
+    still deploy the stack, and NotFound unless they may use that secret."""
+    stack, name = source.id, source.settings.secret
+    try:
+        access = access_of(view, Peer("user", source.author_id) if source.author_id else Peer("admin"), now)
+        access.judge_stack(view, DeployRequest(stack=stack))
+    except PermissionDenied:
+        raise PermissionDenied(
+            f"{source.author}, who connected the repository, may no longer deploy stack {stack}: connect it again "
+            "with `pyswarm stack deploy --git`"
+        ) from None
+    if not name:
+        return b""
+    secret = view.by_name(Secret, name)
+    if secret is None or not access.may_use(secret, stack):
+        raise NotFound(
+            f"stack {stack} has no secret {name} for its repository: create it, or share it with the stack"
+        )
+    return builder.content(secret)
+
+
+def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Access) -> DeployResponse:
+    """Deploy the commit of the source's current attempt, and mark it as done in the same transaction. Whatever happens
+    to the leader, a commit is therefore deployed once."""
+    source = tx.view.get(GitSource, request.stack)
+    if source is None or source.attempt != request.release.git_attempt:
+        raise Conflict(f"stack {request.stack}: the deploy of this commit was cancelled")
+    limited = access.everything and not source.settings.privileged
+    if limited:
+        access = replace(access, grants=(Grant(role="operator"),))
+    try:
+        response = deploys.deploy(tx, builder, request, access)
+        access.judge(tx.view, tx.changes)
+    except PermissionDenied as error:
+        hint = ". To give it to the repository, connect it with --privileged" if limited else ""
+        raise PermissionDenied(f"{error}{hint}") from None
+    number = response.stack_revision.number if response.stack_revision is not None else 0
+    tx.put(
+        replace(idle(source), commit=source.preparing, revision=number, failure="", warnings=(), trouble="")
+    )
+    return response
+
+
+def with_note(view: View, stack: str, response: DeployResponse) -> DeployResponse:
+    """Warn a user who deploys a stack that follows a repository."""
+    source = view.get(GitSource, stack)
+    if source is None or not following(source):
+        return response
+    note = (
+        f"stack {stack} follows {source.settings.url}, so its next commit replaces this deploy; "
+        f"`pyswarm stack git pause {stack}` prevents that"
+    )
+    return replace(response, warnings=(*response.warnings, note))
+
+
+def pause_after_rollback(tx: Transaction, stack: str, response: DeployResponse) -> DeployResponse:
+    """Stop following, because the next commit would bring back what the user has rolled back."""
+    source = tx.view.get(GitSource, stack)
+    if source is None:
+        return response
+    tx.put(replace(idle(source), paused=source.settings.follow))
+    note = f"a rollback pauses deploys from {source.settings.url}; `pyswarm stack git resume {stack}` resumes them"
+    return replace(response, warnings=(*response.warnings, note)) if following(source) else response

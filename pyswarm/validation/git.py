@@ -1,0 +1,63 @@
+"""Checks the settings of a deploy from git. Pure."""
+
+from __future__ import annotations
+
+import math
+import re
+from urllib.parse import urlsplit
+
+from pyswarm.errors import Invalid
+from pyswarm.objects import GitSettings
+
+PROTOCOLS = ("https", "http", "ssh", "git")
+"""git's other transports read the manager's files or run commands."""
+MIN_POLL = 1.0
+MAX_TEXT = 2048
+COMMIT = re.compile(r"[0-9a-f]{40}")
+_HOST = re.compile(r"[A-Za-z0-9_][\w.-]*|[0-9a-fA-F:.]+")
+_SCP = re.compile(r"\w[\w.-]*@\w[\w.-]*:[^-:].*")
+_BAD_REF = re.compile(r"^[-/+]|[\s~^:?*\[\\]|\.\.|@\{|//|[/.]$")
+
+
+def uses_ssh(url: str) -> bool:
+    return url.startswith("ssh://") or "://" not in url
+
+
+def check_settings(settings: GitSettings) -> None:
+    """Raise Invalid for settings that cannot work, or that lead outside the repository."""
+    texts = (settings.url, settings.ref, settings.path, settings.secret, *settings.files, *settings.profiles)
+    if sum(map(len, texts)) > MAX_TEXT or not all(text.isprintable() for text in texts):
+        raise Invalid(f"the git settings must be printable text of at most {MAX_TEXT} characters in all")
+    _check_url(settings.url)
+    if uses_ssh(settings.url) and not settings.secret:
+        raise Invalid(
+            f"{settings.url} needs an SSH key: store a deploy key with `pyswarm secret create NAME FILE`, and pass "
+            "--git-secret NAME"
+        )
+    if _BAD_REF.search(settings.ref):
+        raise Invalid(f"{settings.ref!r} is not a branch, a tag or a full commit id")
+    for path in (settings.path, *settings.files):
+        if path.startswith("/") or path == "-" or ".." in path.split("/"):
+            raise Invalid(f"{path!r} is not a path in the repository: use a relative path without `..`")
+    if settings.poll and not MIN_POLL <= settings.poll < math.inf:
+        raise Invalid(f"--poll must be at least {MIN_POLL:g}s, or 0 to rely on the webhook")
+
+
+def _check_url(url: str) -> None:
+    if "://" not in url and _SCP.fullmatch(url):
+        return
+    try:
+        parts = urlsplit(url)
+        valid = url.startswith(tuple(f"{each}://" for each in PROTOCOLS)) and parts.port != 0
+    except ValueError:
+        parts, valid = urlsplit(""), False
+    if parts.password is not None or (parts.username and parts.scheme != "ssh"):
+        raise Invalid(
+            "the repository's URL contains credentials, which everyone who can view the stack would see: put "
+            "USER:TOKEN in a secret, and pass --git-secret NAME"
+        )
+    if not valid or not _HOST.fullmatch(parts.hostname or "") or parts.netloc.startswith("-"):
+        raise Invalid(
+            f"{url!r} is not the URL of a git server: use https://HOST/PATH, http://, git://, ssh:// or "
+            "USER@HOST:PATH. The managers do not read repositories from their own disks"
+        )

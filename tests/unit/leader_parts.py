@@ -1,0 +1,37 @@
+"""Runs one of the leader's background parts on a test manager. Ending one and starting another plays a new leader."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from pyswarm.concurrency import end
+from tests.unit.cli_manager import CliManager
+
+
+@contextmanager
+def part(manager: CliManager, run) -> Iterator[None]:
+    async def start():
+        return asyncio.create_task(run())
+
+    task = call(manager, start())
+    try:
+        yield
+    finally:
+        assert not task.done(), task.exception()
+        call(manager, end(task))
+
+
+def call(manager: CliManager, coroutine):
+    return asyncio.run_coroutine_threadsafe(coroutine, manager._loop).result(120)
+
+
+def eventually(condition: Callable[[], object]):
+    """Wait for something that takes child processes, which start slowly on a busy machine."""
+    deadline = time.monotonic() + 120
+    while not (found := condition()):
+        assert time.monotonic() < deadline, "what the test waits for did not happen"
+        time.sleep(0.02)
+    return found

@@ -1,0 +1,38 @@
+"""Receives the webhooks of git servers. They have no session: the leader checks their signature."""
+
+from __future__ import annotations
+
+import asyncio
+
+from aiohttp import web
+
+from pyswarm.api import GitWebhookRequest
+from pyswarm.client import Client
+from web.request import BODY_TIMEOUT, answer
+
+MAX_BODY = 2 * 1024 * 1024
+
+
+def add_route(app: web.Application, client: Client) -> None:
+    """Serve `POST /hooks/git/STACK`. `client` is the manager's own."""
+
+    async def receive(request: web.Request) -> web.StreamResponse:
+        def header(name: str) -> str:
+            return request.headers.get(name, "").encode(errors="replace").decode()
+
+        try:
+            async with asyncio.timeout(BODY_TIMEOUT):
+                body = await request.clone(client_max_size=MAX_BODY).read()
+        except TimeoutError:
+            raise web.HTTPRequestTimeout from None
+        await client.git_webhook(
+            GitWebhookRequest(
+                stack=request.match_info["stack"],
+                body=body,
+                signature=header("X-Hub-Signature-256") or header("X-Hub-Signature"),
+                token=header("X-Gitlab-Token"),
+            )
+        )
+        return answer({}, 202)
+
+    app.router.add_post("/hooks/git/{stack:[A-Za-z0-9_.-]+}", receive)
