@@ -19,6 +19,7 @@ from cli.releases.checkout import Checkout
 from cli.releases.directory import deploy_directory
 from compose.builds import Build
 from compose.convert import StackSpecs
+from compose.start import shown_path
 from pyswarm.api import DeployResponse, GitJob, GitJobResult, Release
 from pyswarm.client import Client
 from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
@@ -33,7 +34,9 @@ BUILD_LINES = 15
 
 async def run(job: GitJob) -> GitJobResult:
     def shown(text: object) -> str:
-        return str(text).replace(f"{job.checkout}/", "").encode(errors="replace").decode()
+        """Return the text with paths as they are in the repository."""
+        short = str(text).replace(f"{job.checkout}/", "").replace(f"{shown_path(job.checkout)}/", "")
+        return short.encode(errors="replace").decode()
 
     source = job.source
     author = Peer("user", source.author_id) if source.author_id else Peer("admin", by=source.author)

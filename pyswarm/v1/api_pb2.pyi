@@ -379,20 +379,22 @@ class StackSources(_message.Message):
     def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ...) -> None: ...
 
 class Release(_message.Message):
-    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout")
+    __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt")
     TRIGGER_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     SOURCES_FIELD_NUMBER: _ClassVar[int]
     ATOMIC_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    GIT_ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     trigger: str
     commit: str
     message: str
     sources: StackSources
     atomic: bool
     timeout: float
-    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ...) -> None: ...
+    git_attempt: str
+    def __init__(self, trigger: _Optional[str] = ..., commit: _Optional[str] = ..., message: _Optional[str] = ..., sources: _Optional[_Union[StackSources, _Mapping]] = ..., atomic: _Optional[bool] = ..., timeout: _Optional[float] = ..., git_attempt: _Optional[str] = ...) -> None: ...
 
 class RevisionContent(_message.Message):
     __slots__ = ("services", "networks", "volumes", "secrets", "configs", "sources")
@@ -449,6 +451,102 @@ class RollbackStackRequest(_message.Message):
     number: int
     dry_run: bool
     def __init__(self, stack: _Optional[str] = ..., number: _Optional[int] = ..., dry_run: _Optional[bool] = ...) -> None: ...
+
+class GitInputs(_message.Message):
+    __slots__ = ("variables", "logins")
+    class VariablesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class LoginsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    VARIABLES_FIELD_NUMBER: _ClassVar[int]
+    LOGINS_FIELD_NUMBER: _ClassVar[int]
+    variables: _containers.ScalarMap[str, str]
+    logins: _containers.ScalarMap[str, str]
+    def __init__(self, variables: _Optional[_Mapping[str, str]] = ..., logins: _Optional[_Mapping[str, str]] = ...) -> None: ...
+
+class ConnectGitRequest(_message.Message):
+    __slots__ = ("stack", "settings", "inputs")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    settings: _objects_pb2.GitSettings
+    inputs: GitInputs
+    def __init__(self, stack: _Optional[str] = ..., settings: _Optional[_Union[_objects_pb2.GitSettings, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ...) -> None: ...
+
+class ChangeGitRequest(_message.Message):
+    __slots__ = ("stack", "action")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    action: str
+    def __init__(self, stack: _Optional[str] = ..., action: _Optional[str] = ...) -> None: ...
+
+class GitSourcesResponse(_message.Message):
+    __slots__ = ("sources",)
+    SOURCES_FIELD_NUMBER: _ClassVar[int]
+    sources: _containers.RepeatedCompositeFieldContainer[_objects_pb2.GitSource]
+    def __init__(self, sources: _Optional[_Iterable[_Union[_objects_pb2.GitSource, _Mapping]]] = ...) -> None: ...
+
+class GitWebhookKeyRequest(_message.Message):
+    __slots__ = ("stack", "rotate")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    ROTATE_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    rotate: bool
+    def __init__(self, stack: _Optional[str] = ..., rotate: _Optional[bool] = ...) -> None: ...
+
+class GitWebhookKeyResponse(_message.Message):
+    __slots__ = ("key",)
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    def __init__(self, key: _Optional[str] = ...) -> None: ...
+
+class GitWebhookRequest(_message.Message):
+    __slots__ = ("stack", "body", "signature", "token")
+    STACK_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    SIGNATURE_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    stack: str
+    body: bytes
+    signature: str
+    token: str
+    def __init__(self, stack: _Optional[str] = ..., body: _Optional[bytes] = ..., signature: _Optional[str] = ..., token: _Optional[str] = ...) -> None: ...
+
+class GitJob(_message.Message):
+    __slots__ = ("source", "inputs", "subject", "checkout", "control")
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    INPUTS_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    CHECKOUT_FIELD_NUMBER: _ClassVar[int]
+    CONTROL_FIELD_NUMBER: _ClassVar[int]
+    source: _objects_pb2.GitSource
+    inputs: GitInputs
+    subject: str
+    checkout: str
+    control: str
+    def __init__(self, source: _Optional[_Union[_objects_pb2.GitSource, _Mapping]] = ..., inputs: _Optional[_Union[GitInputs, _Mapping]] = ..., subject: _Optional[str] = ..., checkout: _Optional[str] = ..., control: _Optional[str] = ...) -> None: ...
+
+class GitJobResult(_message.Message):
+    __slots__ = ("outcome", "error", "warnings")
+    OUTCOME_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    outcome: str
+    error: str
+    warnings: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class IssueClientRequest(_message.Message):
     __slots__ = ("name", "csr", "user")
