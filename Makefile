@@ -58,6 +58,10 @@ test: deps-dev .venv/installed-dev ## Run all tests, including those with real c
 test-s3: deps-dev .venv/installed-dev ## Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
 
+.PHONY: test-migrate
+test-migrate: deps-dev .venv/installed-dev ## Migrate from a real three-node Docker Swarm and from Compose, and back; needs iptables (as root)
+	$(BIN)/python -m pytest -v -s tests/migrate $(ARGS)
+
 GUEST_TESTS := $(BIN)/python -m pytest -v --timeout=0
 
 test-machines: deps-machines .venv/installed-dev ## Test on Debian 12 and 13 guests under QEMU, from installation to purge (as root)

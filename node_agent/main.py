@@ -22,6 +22,7 @@ from node_agent import address_change, shutdown
 from node_agent.archive.container_rootfs import ContainerFiles
 from node_agent.archive.files import Files
 from node_agent.commands.containers import ContainerCommands
+from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
@@ -207,6 +208,7 @@ class Agent:
                 self._paths.netns,
             ).handlers(),
             VolumeCommands(self._storage, self._worker.removal, self._worker.tasks).handlers(),
+            DockerCommands(self._paths.state, self._images, self._storage).handlers(),
             MachineCommands(
                 self._images,
                 self._storage,

@@ -672,6 +672,91 @@ class DiscardVolume(NodeRequest[Nothing]):
     name: str
 
 
+# ------------------------------------------------------------------------------------- migrating from Docker
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CallDocker(NodeRequest[Nothing]):
+    """Send a request to the Docker daemon on the node's machine, and stream the body of its response."""
+
+    verb = "docker.call"
+    socket: str
+    """The path of the daemon's Unix socket, as in the other commands for Docker."""
+    method: str
+    path: str
+    body: str = ""
+    """JSON."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImportDockerImage(NodeRequest[Nothing]):
+    """Copy an image from Docker, and give it a name."""
+
+    verb = "docker.image"
+    socket: str
+    id: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReadDockerSecret(NodeRequest[Nothing]):
+    """Stream a secret that Swarm has mounted in a running container."""
+
+    verb = "docker.secret"
+    socket: str
+    container: str
+    path: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DockerVolumeRequest(NodeRequest[Answer]):
+    """Base class of the commands for a volume and its counterpart in Docker."""
+
+    socket: str
+    name: str
+    docker_name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImportDockerVolume(DockerVolumeRequest[Nothing]):
+    """Receive a pass of Docker's volume, which is only read. `SettleVolume` then swaps the copy into place."""
+
+    verb = "docker.volume-import"
+    number: str
+    since: str = ""
+    final: bool = False
+    """Require that no container writes to the volume, and compare the copy with it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CompareDockerVolume(DockerVolumeRequest[bool]):
+    """Return whether the volume's files have the same metadata as those in Docker's volume."""
+
+    verb = "docker.volume-compare"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ExportDockerVolume(DockerVolumeRequest[int]):
+    """Copy a pass of the volume into Docker's volume `spare`, which is created. Returns the inode of its directory."""
+
+    verb = "docker.volume-export"
+    spare: str
+    number: str
+    since: str = ""
+    final: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwapDockerVolume(NodeRequest[Nothing]):
+    """Exchange the contents of Docker's volume and of its `spare`, unless the volume already has this inode."""
+
+    verb = "docker.volume-swap"
+    socket: str
+    docker_name: str
+    spare: str
+    inode: int
+
+
 # ------------------------------------------------------------------------------------------------- the node
 
 

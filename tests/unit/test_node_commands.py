@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from node_agent.commands.containers import ContainerCommands
+from node_agent.commands.dockerd import DockerCommands
 from node_agent.commands.images import ImageCommands
 from node_agent.commands.machine import MachineCommands
 from node_agent.commands.node import NodeCommands
@@ -107,6 +108,7 @@ def test_each_command_is_served_by_one_room() -> None:
     rooms = (
         ImageCommands(nothing, Path(), list, nothing, Path),
         VolumeCommands(nothing, nothing, nothing),
+        DockerCommands(Path(), nothing, nothing),
         MachineCommands(nothing, nothing, nothing),
         ProxyCommands(Path()),
         ContainerCommands(*[nothing] * 6),

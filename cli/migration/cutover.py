@@ -1,0 +1,397 @@
+"""Moves one group from Docker to pyswarm, or back. `journal.Phase` lists the steps.
+
+Two rules protect the data. Only one side runs at a time: the other is started when this one is known to have stopped.
+And nothing is overwritten: a copy is made next to the volume that it replaces, compared, and then swapped in."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, TypedDict, TypeVar
+
+from cli.credentials import registry_auth
+from cli.migration import desired
+from cli.migration.docker_side import DockerSide, for_all
+from cli.migration.inventory import Inventory
+from cli.migration.journal import Journal, Phase, Record, Spare
+from cli.migration.plan import Group, Stack, VolumeCopy, copies, names
+from cli.migration.preparation import Preparation
+from cli.removal import until_gone
+from compose.deployment import check, request_of
+from pyswarm.api import DeployRequest
+from pyswarm.api import node_commands as ask
+from pyswarm.clock import Clock
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import Node, Volume
+from pyswarm.remote import node_client
+from pyswarm.specs import STACK_LABEL, with_container
+from pyswarm.status.convergence.progress import Progress
+from pyswarm.status.convergence.wait import Wait, converged
+from pyswarm.status.tasks import running
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+T = TypeVar("T")
+PROBATION = 5.0
+"""Seconds that all tasks must keep running once they are healthy."""
+
+
+class _Pair(TypedDict):
+    socket: str
+    name: str
+    docker_name: str
+
+
+class _FirstHealthy:
+    """Notes since when all services have been converged."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self.since = 0.0
+
+    def show(self, found: Sequence[Progress], waiting: float) -> None:
+        stable = all(each.verdict == "stable" for each in found)
+        self.since = (self.since or self._clock.monotonic()) if stable else 0.0
+
+    def finish(self, found: Sequence[Progress]) -> None:
+        pass
+
+
+class Cutover:
+    def __init__(
+        self, client: Client, journal: Journal, record: Record, clock: Clock, say: Callable[[str], None]
+    ) -> None:
+        self._client = client
+        self._journal = journal
+        self._record = record
+        self._clock = clock
+        self._say = say
+        self._docker = DockerSide(client, record)
+        self._names = names(record.group)
+        self._volumes = copies(record.group)
+
+    # ---------------------------------------------------------------------------------- to pyswarm
+
+    async def migrate(
+        self,
+        inventory: Inventory,
+        plan_again: Callable[[], Awaitable[Sequence[Group]]],
+        timeout: float | None,
+    ) -> None:
+        """Migrate a group that Docker runs. If that fails, Docker runs it again before the error is raised."""
+        try:
+            self._record = await Preparation(self._client, self._record, self._say).run(inventory)
+            requests = [self._request(each) for each in self._record.group]
+            for request in requests:
+                await check(self._client, request, ())
+            for volume in self._volumes:
+                self._say(f"Copying volume {volume.name} on {volume.node}")
+                await self._copy_in(volume, "1")
+            await for_all(self._volumes, lambda each: self._copy_in(each, "2", since="1"))
+            if _essence(self._record.group) not in map(_essence, await plan_again()):
+                raise Conflict(
+                    "its services or containers changed in Docker during the copy: run the command again"
+                )
+            await self._docker.hold_volumes()
+        except PyswarmError as error:
+            await self._discard_copies()
+            raise type(error)(f"{self._names} was not migrated, and Docker still runs it: {error}") from None
+        self._enter(Phase.STOPPING)
+        began = self._clock.monotonic()
+        try:
+            self._say(f"Stopping {self._names} in Docker")
+            await self._docker.stop()
+            self._say("Copying the last changes")
+            await for_all(self._volumes, lambda each: self._copy_in(each, "3", since="2", final=True))
+            await self._settle()
+        except (PyswarmError, OSError) as error:
+            raise await self._returned(error) from None
+        self._enter(Phase.STARTING)
+        await self._start(timeout, requests, began)
+
+    async def continue_start(self, timeout: float | None) -> None:
+        """Continue a migration that was interrupted while it started pyswarm."""
+        if changed := [name for found in await self._docker.survey() for name in found]:
+            raise Conflict(
+                f"{', '.join(changed)} was started or removed in Docker since the migration was interrupted: to keep "
+                f"Docker's data, run `pyswarm migrate --back --discard-changes {self._names}`"
+            )
+        await self._start(timeout, [self._request(each) for each in self._record.group])
+
+    async def _start(
+        self, timeout: float | None, requests: Sequence[DeployRequest], began: float | None = None
+    ) -> None:
+        """Start the group in pyswarm, or return to Docker."""
+        try:
+            self._say(f"Starting {self._names} in pyswarm")
+            for request in requests:
+                for text in (await self._client.deploy(request)).warnings:
+                    self._say(f"warning: {text}")
+            healthy = await self._until_healthy(timeout)
+        except (PyswarmError, OSError) as error:
+            raise await self._returned(error) from None
+        self._enter(Phase.MIGRATED)
+        took = (
+            ""
+            if began is None
+            else f", and was healthy {healthy - began:.1f} s after Docker began to stop it"
+        )
+        self._say(f"pyswarm runs {self._names}{took}. To go back: pyswarm migrate --back {self._names}")
+
+    def _request(self, stack: Stack) -> DeployRequest:
+        specs = desired.specs_of(stack, self._record.engines[0].node_id, self._record.image_ids)
+        services = (
+            with_container(each, image=self._record.images.get(each.name, each.task.container.image))
+            for each in specs.services
+        )
+        logged_in = (
+            replace(each, task=replace(each.task, registry_auth=registry_auth(each.task.container.image)))
+            for each in services
+        )
+        return request_of(replace(specs, services=tuple(logged_in)), resolve_image="never")
+
+    def _pair(self, volume: VolumeCopy) -> _Pair:
+        return _Pair(
+            socket=self._record.engine(volume.node).socket, name=volume.name, docker_name=volume.docker_name
+        )
+
+    async def _ask(self, volume: VolumeCopy, asked: ask.NodeRequest[T]) -> T:
+        try:
+            return await node_client.ask(self._client, asked, node=self._record.engine(volume.node).node_id)
+        except PyswarmError as error:
+            raise type(error)(f"volume {volume.name} on {volume.node}: {error}") from None
+
+    async def _copy_in(
+        self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
+    ) -> None:
+        await self._ask(
+            volume, ask.ImportDockerVolume(**self._pair(volume), number=number, since=since, final=final)
+        )
+
+    async def _discard_copies(self) -> None:
+        """Delete the incomplete copies in pyswarm's directory."""
+        for volume in self._volumes:
+            with suppress(PyswarmError):
+                await self._ask(volume, ask.DiscardVolume(name=volume.name))
+
+    async def _settle(self) -> None:
+        """Swap the copies into place, and make their nodes the volumes' homes."""
+        known = {each.spec.name: each for each in await self._client.volumes()}
+
+        async def settle(volume: VolumeCopy) -> None:
+            labels = {ANONYMOUS: ""} if volume.anonymous else dict(known[volume.name].spec.labels)
+            if kept := (await self._ask(volume, ask.SettleVolume(name=volume.name, labels=labels)))["kept"]:
+                self._say(f"What pyswarm had in {volume.name} on {volume.node} is kept as the volume {kept}")
+            if not (volume.anonymous or volume.per_node):
+                await self._client.bind(known[volume.name], self._record.engine(volume.node).node_id)
+
+        await for_all(self._volumes, settle)
+
+    async def _until_healthy(self, timeout: float | None) -> float:
+        """Wait until all services are healthy and have stayed so. Returns the monotonic time when they first were."""
+        services = [
+            each for stack in self._record.group for each in await self._client.services(_label(stack))
+        ]
+        ids = [each.id for each in services if not each.spec.stopped]
+        watch = _FirstHealthy(self._clock)
+        await converged(self._client, Wait(services=ids, timeout=timeout), self._clock, watch)
+        before = await self._running()
+        await asyncio.sleep(watch.since + PROBATION - self._clock.monotonic())
+        after = await self._running()
+        if gone := sorted({name for id, name in before.items() if id not in after}):
+            raise Unavailable(f"{', '.join(gone)} stopped within {PROBATION:g} s of starting")
+        return watch.since
+
+    async def _running(self) -> dict[str, str]:
+        """Return the service names of the running tasks, by task id."""
+        tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
+        return {task.id: task.service_name for task in tasks if running(task)}
+
+    async def _returned(self, cause: Exception) -> PyswarmError:
+        """Return to Docker after a failure, and return the error to raise."""
+        self._say(f"{self._names} cannot be migrated: {cause}\nReturning to Docker")
+        try:
+            try:
+                await self.go_back(carry=True, urgent=True)
+            except PyswarmError as error:
+                if self._record.phase != Phase.RETURNING:
+                    raise
+                self._say(f"warning: the changes cannot be carried back: {str(error).splitlines()[0]}")
+                await self.go_back(carry=False)
+        except (PyswarmError, OSError) as error:
+            return Unavailable(
+                f"the migration of {self._names} failed, and so did the return to Docker: {error}"
+            )
+        return Unavailable(
+            f"{self._names} was not migrated, and Docker runs it again: {str(cause).splitlines()[0]}"
+        )
+
+    # ---------------------------------------------------------------------------------- back to Docker
+
+    async def go_back(self, *, carry: bool, urgent: bool = False) -> None:
+        """Let Docker run the group again, from whichever phase it is in. With `carry`, Docker gets what was written in
+        pyswarm. `urgent` is for a group that is not serving: it is stopped before anything is copied."""
+        copied: Sequence[VolumeCopy] = ()
+        if self._record.phase in (Phase.STARTING, Phase.MIGRATED):
+            if not self._record.suffix:
+                moment = datetime.fromtimestamp(self._clock.now(), UTC)
+                self._record = replace(self._record, suffix=f".kept-{moment:%Y%m%d-%H%M%S}")
+                self._enter(self._record.phase)
+            if not urgent:
+                copied = await self._prepare_return(carry=carry)
+            self._enter(Phase.RETURNING)
+        try:
+            await self._return(copied, carry=carry)
+        except PyswarmError as error:
+            hint = f"Fix that, and run `pyswarm migrate --back {self._names}`"
+            if self._record.phase == Phase.RETURNING and carry:
+                hint += "; with --discard-changes, Docker continues with the data that it had before the migration"
+            raise type(error)(f"{error}\n{self._names} may be down. {hint}") from None
+        await self._docker.until_serving()
+        self._say(f"Docker runs {self._names} again")
+
+    async def _prepare_return(self, *, carry: bool) -> Sequence[VolumeCopy]:
+        """Check that Docker can take over, and copy the changed volumes while pyswarm serves. Returns those."""
+        try:
+            removed, restarted = await self._docker.survey()
+            if removed:
+                raise Conflict(
+                    f"Docker no longer has {', '.join(removed)}, so there is nothing to go back to"
+                )
+            if not carry:
+                return ()
+            if restarted:
+                raise Conflict(
+                    f"Docker runs {', '.join(restarted)} again, so both sides may have new data: stop that to carry "
+                    "pyswarm's data back, or add --discard-changes to keep Docker's"
+                )
+            await self._check_homes()
+            changed = await self._changed()
+            for volume in changed:
+                self._say(f"Copying volume {volume.name} on {volume.node} to Docker")
+                await self._copy_out(volume, "1")
+            await for_all(changed, lambda each: self._copy_out(each, "2", since="1"))
+        except PyswarmError as error:
+            raise type(error)(f"{self._names} stays in pyswarm: {error}") from None
+        return changed
+
+    async def _return(self, copied: Sequence[VolumeCopy], *, carry: bool) -> None:
+        if self._record.phase == Phase.RETURNING:
+            await self._stop_pyswarm()
+            spares: list[Spare] = []
+            if carry:
+                await self._check_homes()
+                spares = await self._fill_spares(copied)
+            else:
+                await self._report_discarded()
+            self._record = replace(self._record, spares=tuple(spares))
+            self._enter(Phase.SWAPPING)
+        if self._record.phase == Phase.SWAPPING:
+            await for_all(self._record.spares, self._swap)
+        unfinished = self._record.phase == Phase.STOPPING
+        self._enter(Phase.RESUMING)
+        self._say(f"Starting {self._names} in Docker")
+        await self._docker.resume()
+        self._journal.remove(self._record)
+        if unfinished:
+            await self._discard_copies()
+
+    async def _check_homes(self) -> None:
+        """Raise Conflict if a volume's data is no longer on the machine where Docker has its counterpart."""
+        for volume in (each for each in self._volumes if not (each.anonymous or each.per_node)):
+            try:
+                home = (await self._client.get(Volume, volume.name)).node_id
+            except NotFound:
+                raise Conflict(
+                    f"volume {volume.name} was removed, so its changes cannot be carried back"
+                ) from None
+            if home not in ("", self._record.engine(volume.node).node_id):
+                host = (await self._client.get(Node, home)).description.hostname
+                raise Conflict(
+                    f"volume {volume.name} is now on {host}, and Docker's is on {volume.node}: run `pyswarm volume "
+                    f"move {volume.name} {volume.node}`"
+                )
+
+    async def _changed(self, volumes: Sequence[VolumeCopy] | None = None) -> list[VolumeCopy]:
+        volumes = self._volumes if volumes is None else volumes
+        same = await for_all(
+            volumes, lambda each: self._ask(each, ask.CompareDockerVolume(**self._pair(each)))
+        )
+        return [volume for volume, is_same in zip(volumes, same, strict=True) if not is_same]
+
+    async def _copy_out(
+        self, volume: VolumeCopy, number: str, since: str = "", *, final: bool = False
+    ) -> Spare:
+        name = volume.docker_name + self._record.suffix
+        asked = ask.ExportDockerVolume(
+            **self._pair(volume), spare=name, number=number, since=since, final=final
+        )
+        return Spare(volume=volume, name=name, inode=await self._ask(volume, asked))
+
+    async def _fill_spares(self, copied: Sequence[VolumeCopy]) -> list[Spare]:
+        """Complete the copies of all volumes that were written to. `copied` already have their second pass."""
+        changed = [*copied, *await self._changed([each for each in self._volumes if each not in copied])]
+        self._say("Copying the last changes" if changed else "No volume has changed since the migration")
+        return await for_all(
+            changed, lambda each: self._copy_out(each, "3", "2" if each in copied else "", final=True)
+        )
+
+    async def _report_discarded(self) -> None:
+        for volume in self._volumes:
+            try:
+                if not await self._changed([volume]):
+                    continue
+                state = "has changed"
+            except PyswarmError:
+                state = "may have changed"
+            self._say(
+                f"warning: volume {volume.name} on {volume.node} {state} since the migration. Docker continues "
+                "without these changes; they remain in pyswarm's volume"
+            )
+
+    async def _swap(self, spare: Spare) -> None:
+        volume, socket = spare.volume, self._record.engine(spare.volume.node).socket
+        await self._ask(
+            volume,
+            ask.SwapDockerVolume(
+                socket=socket, docker_name=volume.docker_name, spare=spare.name, inode=spare.inode
+            ),
+        )
+        self._say(
+            f"Docker's volume {volume.docker_name} on {volume.node} now has the data from pyswarm; its previous data "
+            f"is kept as {spare.name}"
+        )
+
+    async def _stop_pyswarm(self) -> None:
+        """Remove the stacks, which keeps their volumes, and wait until their containers are gone."""
+        self._say(f"Stopping {self._names} in pyswarm")
+        tasks = {stack.name: await self._client.tasks(_label(stack)) for stack in self._record.group}
+        for name in (*tasks, *tasks):  # twice, because a network stays while another stack uses it
+            with suppress(NotFound):
+                await self._client.remove_stack(name)
+        for name, its in tasks.items():
+            await until_gone(self._client, name, services={each.service_id for each in its})
+            await node_client.removal(self._client, its)
+
+    def _enter(self, phase: Phase) -> None:
+        self._record = self._journal.write(replace(self._record, phase=phase))
+
+
+def _label(stack: Stack) -> list[tuple[str, str]]:
+    return [("label", f"{STACK_LABEL}={stack.name}")]
+
+
+def _essence(group: Group) -> object:
+    """Return what must not change between planning and stopping, because the copies or the way back depend on it."""
+    return [
+        (
+            (stack.services, stack.volumes, stack.held, stack.blockers, stack.compose_file),
+            [(each["Id"], each["State"]["Running"]) for each in stack.containers],
+        )
+        for stack in group
+    ]

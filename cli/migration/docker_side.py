@@ -1,0 +1,243 @@
+"""Stops a group's services and containers in Docker without removing them, and starts them again. Each step can be
+repeated."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import graphlib
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL
+from cli.migration.journal import Record
+from cli.migration.plan import MIGRATED_LABEL, Stack, SwarmService
+from cli.migration.project_file import dependencies
+from cli.migration.project_plan import by_service, is_running
+from cli.migration.swarm_plan import active_tasks
+from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
+from pyswarm.remote.dockerd import Json, filtered
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+Item = TypeVar("Item")
+T = TypeVar("T")
+POLL = 0.1
+STOP_MARGIN = 60.0
+"""Seconds that Swarm may take to stop a task, in addition to its grace period."""
+START_TIMEOUT = 180.0
+RETRIES = 20
+NOWHERE = "node.id==migrated-to-pyswarm"
+"""A constraint that no node meets. It stops a global service, which cannot be scaled."""
+
+
+def parked(spec: Json) -> Json:
+    """Return the spec of a service that runs no task and holds no port."""
+    spec = copy.deepcopy(spec)
+    spec["Labels"] = {**(spec.get("Labels") or {}), MIGRATED_LABEL: "true"}
+    spec["EndpointSpec"] = {**(spec.get("EndpointSpec") or {}), "Ports": []}
+    if "Replicated" in spec["Mode"]:
+        spec["Mode"] = {"Replicated": {"Replicas": 0}}
+    else:
+        placement = spec["TaskTemplate"].setdefault("Placement", {})
+        placement["Constraints"] = [*(placement.get("Constraints") or ()), NOWHERE]
+    return spec
+
+
+def start_order(stack: Stack) -> list[list[Json]]:
+    """Return a project's running containers in batches, each after those that it depends on."""
+    services = by_service([each for each in stack.containers if is_running(each)])
+    order = graphlib.TopologicalSorter(
+        {name: dependencies(each[0]).keys() & services.keys() for name, each in services.items()}
+    )
+    order.prepare()
+    batches: list[list[Json]] = []
+    while ready := order.get_ready():
+        batches.append([each for name in sorted(ready) for each in services[name]])
+        order.done(*ready)
+    return batches
+
+
+class DockerSide:
+    def __init__(self, client: Client, record: Record) -> None:
+        self._client = client
+        self._record = record
+        self._call = partial(record.engines[0].call, client)
+        self._services = [each for stack in record.group for each in stack.services]
+        self._projects = [stack for stack in record.group if stack.containers]
+
+    async def hold_volumes(self) -> None:
+        """Create the containers that keep Swarm from deleting anonymous volumes. They are never started."""
+        for held in (each for stack in self._record.group for each in stack.held):
+            mounts = [{"Type": "volume", "Source": name, "Target": f"/{name}"} for name in held.volumes]
+            body = {
+                "Image": held.image,
+                "Entrypoint": ["/never-started"],
+                "Labels": {MIGRATED_LABEL: "true"},
+                "HostConfig": {"Mounts": mounts, "NetworkMode": "none"},
+            }
+            with suppress(Conflict):  # an earlier run has created it
+                await self._record.engine(held.node).call(
+                    self._client, "POST", f"/containers/create?name={held.container}", body
+                )
+
+    async def stop(self) -> None:
+        """Stop everything, and return when no container runs."""
+        for service in self._services:
+            await self._update(service, parked)
+        for stack in self._projects:
+            batches = start_order(stack)
+            # With `restart: always`, Docker would start even a stopped container at the next boot.
+            await for_all(stack.containers, lambda each: self._set_restart(each, {"Name": "no"}))
+            for batch in reversed(batches):
+                await for_all(batch, lambda each: self._call("POST", f"/containers/{each['Id']}/stop"))
+        await self._until_stopped(self._services)
+
+    async def survey(self) -> tuple[list[str], list[str]]:
+        """Return the services and containers that were removed from Docker since `stop`, and those that run again."""
+        removed, running = list[str](), list[str]()
+        for service in self._services:
+            try:
+                await self._call("GET", f"/services/{service.id}")
+                if active_tasks(await self._tasks(service), service.id):
+                    running.append(service.spec["Name"])
+            except NotFound:
+                removed.append(service.spec["Name"])
+        for container in (each for stack in self._projects for each in stack.containers if is_running(each)):
+            try:
+                if is_running(await self._call("GET", f"/containers/{container['Id']}/json")):
+                    running.append(container["Name"][1:])
+            except NotFound:
+                removed.append(container["Name"][1:])
+        return removed, running
+
+    async def resume(self) -> None:
+        """Start everything again. A service or container that the user has since replaced is left alone."""
+        services: list[SwarmService] = []
+        for service in self._services:
+            with suppress(NotFound):
+                if _is_parked(await self._call("GET", f"/services/{service.id}")):
+                    services.append(service)
+        await self._until_stopped(services)  # or the old task and the new one would write to the same volume
+        for service in services:
+            await self._update(service, lambda _, spec=service.spec: spec)
+        for stack in self._projects:
+            await for_all(
+                stack.containers, lambda each: self._set_restart(each, each["HostConfig"]["RestartPolicy"])
+            )
+            for batch in start_order(stack):
+                awaited = {
+                    name
+                    for each in batch
+                    for name, condition in dependencies(each).items()
+                    if "healthy" in condition
+                }
+                services_of = by_service([each for each in stack.containers if is_running(each)])
+                with suppress(Unavailable):  # start them anyway; `until_serving` reports it
+                    await _until(
+                        partial(self._not_healthy, [c for n in awaited for c in services_of.get(n, ())])
+                    )
+                await for_all(batch, self._start)
+
+    async def until_serving(self) -> None:
+        """Wait until Docker runs everything again. Raises Unavailable with what it does not run."""
+
+        async def missing() -> list[str]:
+            found = await self._not_healthy(
+                [c for s in self._projects for c in s.containers if is_running(c)]
+            )
+            wanted = {each.id for each in self._services}
+            for service in await self._call("GET", "/services?status=true") if wanted else ():
+                counts = service["ServiceStatus"]
+                least = 1 if "Global" in service["Spec"]["Mode"] else 0
+                if service["ID"] in wanted and counts["RunningTasks"] < max(counts["DesiredTasks"], least):
+                    found.append(service["Spec"]["Name"])
+            return found
+
+        await _until(missing)
+
+    async def _tasks(self, service: SwarmService) -> Sequence[Json]:
+        return await self._call("GET", filtered("/tasks", service=service.id)) or ()
+
+    async def _update(self, service: SwarmService, change: Callable[[Json], Json]) -> None:
+        async def attempt() -> None:  # Swarm refuses it if it has changed the service's status in between
+            found = await self._call("GET", f"/services/{service.id}")
+            path = f"/services/{service.id}/update?version={found['Version']['Index']}"
+            await self._call("POST", path, change(found["Spec"]))
+
+        await _retried(attempt)
+
+    async def _set_restart(self, container: Json, policy: Json) -> None:
+        if container["HostConfig"]["RestartPolicy"]["Name"] not in ("", "no"):
+            with suppress(NotFound):
+                await self._call("POST", f"/containers/{container['Id']}/update", {"RestartPolicy": policy})
+
+    async def _start(self, container: Json) -> None:
+        with suppress(NotFound):  # it is retried, because pyswarm's node may still hold a port
+            await _retried(lambda: self._call("POST", f"/containers/{container['Id']}/start"))
+
+    async def _not_healthy(self, containers: Sequence[Json]) -> list[str]:
+        found: list[str] = []
+        for container in containers:
+            with suppress(NotFound):
+                state = (await self._call("GET", f"/containers/{container['Id']}/json"))["State"]
+                if not state["Running"] or (state.get("Health") or {}).get("Status", "healthy") != "healthy":
+                    found.append(container["Name"][1:])
+        return found
+
+    async def _until_stopped(self, services: Sequence[SwarmService]) -> None:
+        """Wait until neither Swarm nor any machine has a running task of the services. The machines are asked too,
+        because Swarm forgets a task that it has not seen running before its container has stopped."""
+        names = {each.id: each.spec["Name"] for each in services}
+
+        async def running() -> list[str]:
+            found = {each.id for each in services if active_tasks(await self._tasks(each), each.id)}
+            for engine in (each for each in self._record.engines if each.swarm_id and names and not found):
+                containers = await engine.call(
+                    self._client, "GET", filtered("/containers/json", label=SERVICE_ID_LABEL)
+                )
+                found |= {each["Labels"][SERVICE_ID_LABEL] for each in containers if each["State"] in RUNNING}
+                found &= names.keys()
+            return sorted(names[each] for each in found)
+
+        grace = max(stack.stop_grace for stack in self._record.group)
+        await _until(running, "stopped", grace + STOP_MARGIN)
+
+
+def _is_parked(service: Json) -> bool:
+    return MIGRATED_LABEL in (service["Spec"].get("Labels") or {})
+
+
+async def for_all(items: Sequence[Item], step: Callable[[Item], Awaitable[T]]) -> list[T]:
+    """Run a step for all items concurrently. An error is raised only when all steps have ended."""
+    results: list[T] = []
+    for result in await asyncio.gather(*map(step, items), return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result
+        results.append(result)
+    return results
+
+
+async def _retried(attempt: Callable[[], Awaitable[object]]) -> None:
+    for left in reversed(range(RETRIES)):
+        try:
+            await attempt()
+            return
+        except PyswarmError as error:
+            if not left or isinstance(error, NotFound):
+                raise
+        await asyncio.sleep(5 * POLL)
+
+
+async def _until(
+    remaining: Callable[[], Awaitable[list[str]]], state: str = "started", seconds: float = START_TIMEOUT
+) -> None:
+    """Poll until nothing remains. Raises Unavailable with the names that remain after `seconds`."""
+    deadline = asyncio.get_running_loop().time() + seconds
+    while names := await remaining():
+        if asyncio.get_running_loop().time() > deadline:
+            raise Unavailable(f"Docker has not {state} {', '.join(names)} after {seconds:g} s")
+        await asyncio.sleep(POLL)

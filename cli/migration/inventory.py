@@ -1,0 +1,211 @@
+"""Reads what Docker runs, on this machine and, through pyswarm's agents, on the others. Changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from pyswarm.api.node_commands import CallDocker
+from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.errors import Invalid, NotFound, PyswarmError, Unavailable
+from pyswarm.objects import Config, Node, Secret, Service
+from pyswarm.remote import dockerd, node_client
+from pyswarm.remote.dockerd import Json
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+DEFAULT_SOCKET = "/var/run/docker.sock"
+TASK_LABEL = "com.docker.swarm.task.id"
+SERVICE_ID_LABEL = "com.docker.swarm.service.id"
+RUNNING = ("running", "paused", "restarting")
+"""The states of a container that has a process, or is about to get one."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Engine:
+    """The Docker daemon of one machine."""
+
+    name: str
+    """The host name of the machine's pyswarm node, or else Docker's name for the machine."""
+    socket: str
+    node_id: str = ""
+    """The machine's pyswarm node; "" if it has none."""
+    swarm_id: str = ""
+    """The machine's Swarm node; "" if it has none."""
+    local: bool = False
+    """Whether this is the machine on which the command runs."""
+
+    async def call(self, client: Client | None, method: str, path: str, body: Json = None) -> Json:
+        """Send a request to this daemon, and return its JSON response."""
+        if self.local:
+            return await dockerd.call(self.socket, method, path, body)
+        assert client is not None, "other machines are found only through a cluster"
+        asked = CallDocker(socket=self.socket, method=method, path=path, body=json.dumps(body))
+        async with aclosing(node_client.pieces(client, asked, node=self.node_id)) as response:
+            return dockerd.decoded(b"".join([data async for data in response]))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Machine:
+    """What one Docker daemon has."""
+
+    engine: Engine
+    info: Json
+    containers: Sequence[Json] = ()
+    """Their summaries, including stopped ones."""
+    volumes: Mapping[str, Json] = field(default_factory=dict[str, Json])
+    """By name."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Inventory:
+    """Docker's objects as its API returns them."""
+
+    machines: Sequence[Machine]
+    """This machine comes first."""
+    networks: Sequence[Json] = ()
+    details: Mapping[str, Json] = field(default_factory=dict[str, Json])
+    """The inspections of the Compose containers on this machine and of their images, by id."""
+    nodes: Sequence[Json] = ()
+    services: Sequence[Json] = ()
+    tasks: Sequence[Json] = ()
+    secrets: Sequence[Json] = ()
+    configs: Sequence[Json] = ()
+    unreachable: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Why Docker could not be read, by the name of the pyswarm node."""
+
+    def machine(self, swarm_id: str) -> Machine | None:
+        """Return the machine of a Swarm node, or None if its Docker could not be read."""
+        return next((each for each in self.machines if each.engine.swarm_id == swarm_id), None)
+
+    def hostname(self, swarm_id: str) -> str:
+        """Return the name by which plans call a Swarm node."""
+        if machine := self.machine(swarm_id):
+            return machine.engine.name
+        return next((n["Description"]["Hostname"] for n in self.nodes if n["ID"] == swarm_id), swarm_id)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Target:
+    """What the pyswarm cluster already has. It is empty if there is no cluster yet."""
+
+    nodes: Sequence[Node] = ()
+    services: Sequence[Service] = ()
+    secrets: Sequence[Secret] = ()
+    configs: Sequence[Config] = ()
+
+
+async def read_target(client: Client | None) -> Target:
+    if client is None:
+        return Target()
+    return Target(
+        nodes=await node_client.ready(client),
+        services=await client.services(),
+        secrets=await client.secrets(),
+        configs=await client.configs(),
+    )
+
+
+async def read(client: Client | None, sockets: Mapping[str, str]) -> Inventory:
+    """Read Docker. `sockets` has its socket by node name, and under "" that of this machine and all others."""
+    local = Engine(name="", socket=sockets[""], local=True)
+    try:
+        info = await _info(client, local)
+    except Unavailable as error:
+        raise Unavailable(
+            f"{error}. Run this as root on a machine with Docker, or specify --docker-socket"
+        ) from None
+    engines, unreachable = await _engines(client, sockets)
+    twin = next((engine for engine, its in engines if _identity(its) == _identity(info)), None)
+    local = replace(
+        local,
+        name=twin.name if twin else info["Name"],
+        node_id=twin.node_id if twin else "",
+        swarm_id=_swarm_id(info),
+    )
+    found = [(local, info), *(each for each in engines if each[0] is not twin)]
+    names = [engine.name for engine, _ in found]
+    if twice := sorted({name for name in names if names.count(name) > 1}):
+        cause = unreachable.get(twice[0], "give each its own host name, and check --docker-socket")
+        raise Invalid(f"two machines with Docker are named {twice[0]}: {cause}")
+    machines = await asyncio.gather(*(_machine(client, engine, its) for engine, its in found))
+    details: dict[str, Json] = {}
+    for container in machines[0].containers:
+        if PROJECT_LABEL in container["Labels"] and TASK_LABEL not in container["Labels"]:
+            with suppress(NotFound):
+                details[container["Id"]] = await local.call(
+                    None, "GET", f"/containers/{container['Id']}/json"
+                )
+                if (image := container["ImageID"]) not in details:
+                    details[image] = await local.call(None, "GET", f"/images/{image}/json")
+    kinds = ("nodes", "services", "tasks", "secrets", "configs") if is_manager(info) else ()
+    lists = {kind: await local.call(None, "GET", f"/{kind}") or () for kind in ("networks", *kinds)}
+    return Inventory(machines=machines, details=details, unreachable=unreachable, **lists)
+
+
+def is_manager(info: Json) -> bool:
+    """Return whether a daemon is a Swarm manager."""
+    return bool(info["Swarm"].get("ControlAvailable"))
+
+
+def _swarm_id(info: Json) -> str:
+    return info["Swarm"].get("NodeID") or ""
+
+
+def _identity(info: Json) -> tuple[str, str, str]:
+    """Identify a daemon. Its id is not enough, because machines that were cloned from one disk image share it."""
+    return info["ID"], info["Name"], _swarm_id(info)
+
+
+async def _info(client: Client | None, engine: Engine) -> Json:
+    version = await engine.call(client, "GET", "/version")
+    if (version.get("Platform") or {}).get("Name") == "pyswarm":
+        raise Unavailable(f"{engine.socket} is pyswarm's own socket, not Docker's")
+    return await engine.call(client, "GET", "/info")
+
+
+async def _engines(
+    client: Client | None, sockets: Mapping[str, str]
+) -> tuple[list[tuple[Engine, Json]], dict[str, str]]:
+    """Return the daemon and its information for each pyswarm node that has one, and the errors of the other nodes."""
+    engines: list[tuple[Engine, Json]] = []
+    unreachable: dict[str, str] = {}
+    for node in await node_client.ready(client) if client is not None else ():
+        name = node.description.hostname
+        engine = Engine(name=name, socket=sockets.get(name, sockets[""]), node_id=node.id)
+        try:
+            info = await _info(client, engine)
+            engines.append((replace(engine, swarm_id=_swarm_id(info)), info))
+        except PyswarmError as error:
+            unreachable[name] = str(error)
+    return engines, unreachable
+
+
+async def _machine(client: Client | None, engine: Engine, info: Json) -> Machine:
+    containers = await engine.call(client, "GET", "/containers/json?all=1")
+    volumes = (await engine.call(client, "GET", "/volumes"))["Volumes"] or ()
+    return Machine(
+        engine=engine,
+        info=info,
+        containers=[{**each, "Labels": each.get("Labels") or {}} for each in containers],
+        volumes={each["Name"]: each for each in volumes},
+    )
+
+
+async def volume_sizes(client: Client | None, inventory: Inventory) -> dict[tuple[str, str], int]:
+    """Return the bytes of each Docker volume, by machine and name. Docker walks all files for this."""
+    sizes: dict[tuple[str, str], int] = {}
+
+    async def measure(engine: Engine) -> None:
+        with suppress(PyswarmError):  # before 23.0, Docker refuses while it measures for another client
+            for volume in (await engine.call(client, "GET", "/system/df?type=volume")).get("Volumes") or ():
+                if (size := (volume.get("UsageData") or {}).get("Size", -1)) >= 0:
+                    sizes[engine.name, volume["Name"]] = size
+
+    await asyncio.gather(*(measure(each.engine) for each in inventory.machines))
+    return sizes

@@ -1,0 +1,143 @@
+"""The plan of a migration. It is stored in the journal, and therefore holds no secret's value."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal
+
+from pyswarm.remote.dockerd import Json
+
+MIGRATED_LABEL = "pyswarm.migrated"
+"""Marks a Swarm service that the migration has stopped. On a pyswarm secret, it holds the id of Swarm's secret."""
+_ANONYMOUS_NAME = re.compile(r"[0-9a-f]{64}")
+
+
+def is_anonymous(volume: str) -> bool:
+    """Return whether Docker generated this volume name. Before 23.0, no label says so."""
+    return bool(_ANONYMOUS_NAME.fullmatch(volume))
+
+
+def anonymous_mounts(container: Json) -> list[Json]:
+    """Return a container's mounts of anonymous volumes, sorted by path."""
+    found = (each for each in container["Mounts"] if is_anonymous(each.get("Name", "")))
+    return sorted(found, key=lambda each: each["Destination"])
+
+
+def first_check(healthcheck: Json) -> float:
+    """Return the seconds until a container's first health check; 0 if it has none."""
+    if not healthcheck or (healthcheck.get("Test") or ["NONE"]) == ["NONE"]:
+        return 0.0
+    if healthcheck.get("StartPeriod"):
+        return (healthcheck.get("StartInterval") or 5e9) / 1e9
+    return (healthcheck.get("Interval") or 30e9) / 1e9
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VolumeCopy:
+    """One Docker volume on one machine, and the pyswarm volume that gets its data."""
+
+    name: str
+    docker_name: str
+    node: str
+    per_node: bool = False
+    """Whether other machines have their own data under this name, so that the volume gets no home node."""
+    anonymous: bool = False
+    """Whether it is an anonymous volume in pyswarm too, as those of a Compose project are."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Image:
+    """The image that a service runs."""
+
+    name: str
+    digest: str = ""
+    """Its digest in the registry, if Swarm has pinned one."""
+    id: str = ""
+    """Its id on the machine `node`; "" if the service has no container."""
+    node: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SecretSource:
+    """A Swarm secret, and the running container from which its value is read."""
+
+    name: str
+    id: str
+    labels: Mapping[str, str]
+    node: str
+    container: str
+    path: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwarmService:
+    """A service of Docker Swarm."""
+
+    id: str
+    name: str
+    """Its name in pyswarm."""
+    spec: Json
+    """The spec with which Swarm runs it again: on the same ports, and with the same data."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HeldVolumes:
+    """The anonymous volumes of a task, which Swarm would delete together with its container."""
+
+    node: str
+    container: str
+    """The name for a container that is never started, and whose mounts keep the volumes in use."""
+    image: str
+    volumes: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stack:
+    """A Swarm stack, a Swarm service without a stack, or a Compose project."""
+
+    name: str
+    kind: Literal["stack", "service", "project"]
+    compose_file: str = ""
+    """The text of the generated file; "" for a project whose own files are used."""
+    services: tuple[SwarmService, ...] = ()
+    containers: tuple[Json, ...] = ()
+    """The inspections of a project's containers, sorted by service and number."""
+    networks: tuple[Json, ...] = ()
+    volumes: tuple[VolumeCopy, ...] = ()
+    docker_volumes: tuple[Json, ...] = ()
+    """A project's named volumes, including those whose content is elsewhere."""
+    held: tuple[HeldVolumes, ...] = ()
+    images: Mapping[str, Image] = field(default_factory=dict[str, Image])
+    """By the service's name in pyswarm."""
+    secrets: tuple[SecretSource, ...] = ()
+    configs: tuple[Json, ...] = ()
+    ports: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+    """What changes, or is not carried over."""
+    blockers: tuple[str, ...] = ()
+    """Why it cannot be migrated yet, each with the fix."""
+    health_delay: float = 0.0
+    """Seconds until the slowest first health check."""
+    stop_grace: float = 10.0
+    """Seconds that the slowest container may take to stop."""
+
+    @property
+    def title(self) -> str:
+        kinds = {"stack": "Swarm stack", "service": "Swarm service", "project": "Compose project"}
+        return f"{kinds[self.kind]} {self.name}"
+
+
+Group = tuple[Stack, ...]
+"""Stacks that share a network or a volume, and therefore move together."""
+
+
+def names(group: Group) -> str:
+    """Return the stacks' names as the command's arguments."""
+    return " ".join(each.name for each in group)
+
+
+def copies(group: Group) -> tuple[VolumeCopy, ...]:
+    """Return the group's volumes, each once."""
+    return tuple(dict.fromkeys(each for stack in group for each in stack.volumes))

@@ -1,0 +1,224 @@
+"""Plans the migration of everything that Docker runs: which stacks there are, and which must move together."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import networkx
+
+from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
+from cli.migration import desired
+from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL, Inventory, Target, is_manager
+from cli.migration.plan import MIGRATED_LABEL, Group, Stack
+from cli.migration.project_plan import is_running, plan_project
+from cli.migration.swarm_plan import is_job, plan_stack
+from compose.deployment import request_of
+from pyswarm.docker.labels import PROJECT_LABEL
+from pyswarm.errors import Invalid
+from pyswarm.remote.dockerd import Json
+from pyswarm.specs import STACK_LABEL, SecretSpec
+from pyswarm.validation.stacks import check_name
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+def plan(
+    inventory: Inventory, target: Target, chosen: Mapping[str, str], moved: Collection[str] = ()
+) -> list[Group]:
+    """Return the groups in the order in which they are migrated. `chosen` has the node that the user chose for a
+    volume, and `moved` the stacks that have a journal."""
+    stacks = [each for each in _stacks(inventory, target, chosen) if each.name not in moved]
+    graph: networkx.Graph[int | tuple[str, ...]] = networkx.Graph()
+    for number, stack in enumerate(stacks):
+        shared = [("network", each["Name"]) for each in stack.networks]
+        shared += [("volume", each.name) for each in stack.volumes]
+        graph.add_edges_from((number, each) for each in [*shared, ("name", stack.name)])
+    groups = [
+        tuple(stacks[number] for number in sorted(each for each in component if isinstance(each, int)))
+        for component in networkx.connected_components(graph)
+    ]
+    return [tuple(_checked(stack, group, inventory, target) for stack in group) for group in groups]
+
+
+def _stacks(inventory: Inventory, target: Target, chosen: Mapping[str, str]) -> list[Stack]:
+    stacks: dict[str, list[Json]] = {}
+    found: list[Stack] = []
+    for service in inventory.services:
+        spec = service["Spec"]
+        if "ContainerSpec" not in spec["TaskTemplate"]:  # a plugin
+            continue
+        if name := (spec.get("Labels") or {}).get(STACK_LABEL):
+            stacks.setdefault(name, []).append(service)
+        elif not is_job(service):
+            found.append(plan_stack(spec["Name"], "service", [service], inventory, target, chosen))
+    found += [
+        plan_stack(name, "stack", services, inventory, target, chosen)
+        for name, services in stacks.items()
+        if not all(map(is_job, services))
+    ]
+    found += [
+        plan_project(name, containers, inventory)
+        for name, containers in _projects(inventory).items()
+        if any(map(is_running, containers))
+    ]
+    return sorted(found, key=lambda each: each.name)
+
+
+def _projects(inventory: Inventory) -> dict[str, list[Json]]:
+    """Return the inspections of each project's containers, without those of `docker compose run`."""
+    projects: dict[str, list[Json]] = {}
+    for summary in inventory.machines[0].containers:
+        labels = summary["Labels"]
+        # A container also has its image's labels, and Compose gives the images that it builds the project's.
+        if (
+            summary["Id"] in inventory.details
+            and SERVICE_LABEL in labels
+            and labels.get(ONEOFF_LABEL) == "False"
+        ):
+            projects.setdefault(labels[PROJECT_LABEL], []).append(inventory.details[summary["Id"]])
+    return projects
+
+
+def _checked(stack: Stack, group: Group, inventory: Inventory, target: Target) -> Stack:
+    """Add the blockers and notes that depend on other stacks, on other containers and on the pyswarm cluster."""
+    blockers, notes = list(stack.blockers), list(stack.notes)
+    if sum(each.name == stack.name for each in group) > 1:
+        blockers.append(f"Docker has several stacks, services or projects named {stack.name}: rename one")
+    if any(MIGRATED_LABEL in (each.spec.get("Labels") or {}) for each in stack.services):
+        blockers.append(
+            "it was migrated from another machine or state directory: run `pyswarm migrate` there"
+        )
+    for name, container in _outsiders(group, inventory):
+        title = f"container {container['Names'][0].lstrip('/')} on {name}"
+        used = {each.get("Name") for each in container["Mounts"] if each["RW"]}
+        blockers += [
+            f"{title} is not part of it, and writes to the volume {each.docker_name}: stop it"
+            for each in stack.volumes
+            if each.node == name and each.docker_name in used
+        ]
+        attached = (container.get("NetworkSettings") or {}).get("Networks") or {}
+        notes += [
+            f"{title} stays in Docker, and will no longer reach it through the network {each['Name']}"
+            for each in stack.networks
+            if each["Name"] in attached
+        ]
+    for machine in inventory.machines:
+        options = machine.info.get("SecurityOptions") or ()
+        if machine.engine.name in {each.node for each in stack.volumes} and {
+            "name=userns",
+            "name=rootless",
+        } & {*options}:
+            blockers.append(
+                f"Docker on {machine.engine.name} maps user ids, so its volumes' files have other owners than pyswarm "
+                "needs: deploy the stack from its Compose file, and restore its data from a dump"
+            )
+    try:
+        check_name(stack.name)
+        specs = desired.specs_of(stack, inventory.machines[0].engine.node_id)
+    except Invalid as error:
+        return replace(stack, blockers=(*blockers, *str(error).splitlines()), notes=tuple(notes))
+    notes += [f"{each.path}: {each.message}" if each.path else each.message for each in specs.warnings]
+    blockers += _conflicts(stack, target)
+    nodes = desired.with_swarm_labels(target.nodes, inventory)
+    for service in specs.services if nodes and not blockers else ():
+        if (
+            service.mode.kind == "replicated"
+            and service.mode.replicas
+            and not desired.possible_nodes(stack, service, nodes)
+        ):
+            needs = [
+                *service.task.placement.constraints,
+                *(f"data on {n}" for n in sorted(desired.homes(stack, service))),
+            ]
+            blockers.append(
+                f"no active pyswarm node can run {service.name} ({', '.join(needs)}): compare the roles and labels "
+                "in `pyswarm node ls` with Swarm's"
+            )
+    return replace(stack, blockers=tuple(blockers), notes=tuple(notes))
+
+
+def _outsiders(group: Group, inventory: Inventory) -> Iterator[tuple[str, Json]]:
+    """Yield the running containers that are not part of the group, each with the name of its machine."""
+    own = {each.id for stack in group for each in stack.services}
+    own |= {each["Id"] for stack in group for each in stack.containers}
+    for machine in inventory.machines:
+        for each in machine.containers:
+            if each["State"] in RUNNING and not own & {each["Id"], each["Labels"].get(SERVICE_ID_LABEL)}:
+                yield machine.engine.name, each
+
+
+def _conflicts(stack: Stack, target: Target) -> Iterator[str]:
+    """Yield the blockers for what pyswarm already runs under the same names."""
+    volumes = {each.name for each in stack.volumes}
+    for service in (each.spec for each in target.services):
+        if service.labels.get(STACK_LABEL) == stack.name:
+            yield f"pyswarm already has a stack {stack.name}: remove it with `pyswarm stack rm {stack.name}`"
+            return
+        if service.name in stack.images:
+            yield f"pyswarm already has a service {service.name}: remove it"
+        for mount in service.task.container.mounts:
+            if mount.type == "volume" and mount.source in volumes:
+                yield f"pyswarm's service {service.name} uses a volume named {mount.source}: remove that service"
+
+
+async def validated(client: Client, group: Group, inventory: Inventory) -> Group:
+    """Add the reasons for which the managers would refuse a stack, such as a port that is already published."""
+    networks = {each.spec.name for each in await client.networks()}
+    checked: list[Stack] = []
+    for stack in group:
+        if not stack.blockers:
+            specs = desired.specs_of(stack, inventory.machines[0].engine.node_id)
+            missing = [each for each in desired.external_networks(stack, specs) if each.name not in networks]
+            secrets = {each.spec.name for each in await client.secrets()}
+            specs = replace(
+                specs,
+                networks=(*specs.networks, *missing),
+                secrets=(
+                    *specs.secrets,
+                    *(SecretSpec(name=n, data=b"-") for n in specs.external_secrets if n not in secrets),
+                ),
+                configs=(*specs.configs, *desired.configs(stack)),
+            )
+            try:
+                await client.deploy(replace(request_of(specs, resolve_image="never"), dry_run=True))
+            except Invalid as error:
+                stack = replace(stack, blockers=tuple(str(error).splitlines()))
+        checked.append(stack)
+    return tuple(checked)
+
+
+def left_behind(inventory: Inventory, groups: Sequence[Group]) -> list[str]:
+    """Describe what Docker has and none of the planned or migrated groups takes along."""
+    stacks = [stack for group in groups for stack in group]
+    local, found = inventory.machines[0], list[str]()
+    if local.engine.swarm_id and not is_manager(local.info):
+        found.append("Swarm's stacks: this machine is a Swarm worker; run `pyswarm migrate` on a manager")
+    in_projects = {each["Id"] for stack in stacks for each in stack.containers}
+    for machine in inventory.machines:
+        running = [
+            c for c in machine.containers if c["State"] in RUNNING and SERVICE_ID_LABEL not in c["Labels"]
+        ]
+        running = [each for each in running if each["Id"] not in in_projects]
+        elsewhere = [c for c in running if c["Labels"].get(ONEOFF_LABEL) == "False" and machine is not local]
+        for project in sorted({each["Labels"].get(PROJECT_LABEL, "") for each in elsewhere}):
+            found.append(
+                f"Compose project {project}: run `pyswarm migrate` on {machine.engine.name}, with its files"
+            )
+        if others := sorted(each["Names"][0].lstrip("/") for each in running if each not in elsewhere):
+            found.append(f"standalone containers on {machine.engine.name}: {', '.join(others)}")
+    stopped = _projects(inventory).keys() - {stack.name for stack in stacks}
+    containers = [each["Spec"]["TaskTemplate"].get("ContainerSpec") or {} for each in inventory.services]
+    used = {each["SecretID"] for spec in containers for each in spec.get("Secrets") or ()}
+    used |= {each["ConfigID"] for spec in containers for each in spec.get("Configs") or ()}
+    lists = {
+        "stopped Compose projects": stopped,
+        "jobs, which are not run again": [
+            each["Spec"]["Name"] for each in inventory.services if is_job(each)
+        ],
+        "unused secrets": [each["Spec"]["Name"] for each in inventory.secrets if each["ID"] not in used],
+        "unused configs": [each["Spec"]["Name"] for each in inventory.configs if each["ID"] not in used],
+    }
+    return found + [f"{title}: {', '.join(sorted(names))}" for title, names in lists.items() if names]

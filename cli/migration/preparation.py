@@ -1,0 +1,135 @@
+"""Copies a group's node labels, secrets, configs, networks and images to pyswarm, while Docker keeps serving."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import aclosing
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from cli.credentials import registry_auth
+from cli.migration import desired
+from cli.migration.inventory import Inventory
+from cli.migration.journal import Record
+from cli.migration.plan import MIGRATED_LABEL, Image, SecretSource, Stack
+from pyswarm.api import node_commands as ask
+from pyswarm.errors import PyswarmError
+from pyswarm.images.references import tagged
+from pyswarm.objects import Node
+from pyswarm.remote import node_client
+from pyswarm.specs import SecretSpec, ServiceSpec
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+
+class Preparation:
+    def __init__(self, client: Client, record: Record, say: Callable[[str], None]) -> None:
+        self._client = client
+        self._record = record
+        self._say = say
+        self._pinned: dict[tuple[Image, str], str] = {}
+        """The images that a node already has, by image and node id."""
+
+    async def run(self, inventory: Inventory) -> Record:
+        """Return the record with the images that pyswarm is to run."""
+        client, local = self._client, self._record.engines[0]
+        present = await node_client.ready(client)
+        nodes = desired.with_swarm_labels(present, inventory)
+        for before, after in zip(present, nodes, strict=True):
+            if after.spec != before.spec:
+                self._say(f"Copying the labels of node {after.description.hostname}")
+                await client.update(before, after.spec)
+        stacks = [(stack, desired.specs_of(stack, local.node_id)) for stack in self._record.group]
+        wanted = [each for _, specs in stacks for each in (*specs.networks, *specs.volumes)]
+        for stack, specs in stacks:
+            wanted += [*desired.external_networks(stack, specs), *desired.external_volumes(stack, specs)]
+        existing = (*await client.networks(), *await client.volumes(), *await client.configs())
+        there = {(type(each.spec), each.spec.name) for each in existing}
+        for spec in (*wanted, *(each for stack, _ in stacks for each in desired.configs(stack))):
+            if (type(spec), spec.name) not in there:
+                there.add((type(spec), spec.name))
+                await client.create(spec)
+        secrets = {each.name: each for stack, _ in stacks for each in stack.secrets}
+        for secret in secrets.values():
+            await self._copy_secret(secret)
+        images, ids = dict[str, str](), dict[str, str]()
+        for stack, specs in stacks:
+            for service in specs.services:
+                if stack.kind == "project":
+                    ids |= await self._project_image(stack.images[service.name], service)
+                else:
+                    images[service.name] = await self._swarm_image(stack, service, nodes)
+        return replace(self._record, images=images, image_ids=ids)
+
+    async def _copy_secret(self, secret: SecretSource) -> None:
+        """The value passes through memory only, over the cluster's encrypted connections."""
+        self._say(f"Copying secret {secret.name}")
+        engine = self._record.engine(secret.node)
+        asked = ask.ReadDockerSecret(socket=engine.socket, container=secret.container, path=secret.path)
+        try:
+            async with aclosing(node_client.pieces(self._client, asked, node=engine.node_id)) as pieces:
+                data = b"".join([each async for each in pieces])
+        except PyswarmError as error:
+            raise type(error)(f"secret {secret.name}: {error}") from None
+        labels = {**secret.labels, MIGRATED_LABEL: secret.id}
+        await self._client.create(SecretSpec(name=secret.name, labels=labels, data=data))
+
+    async def _project_image(self, image: Image, service: ServiceSpec) -> dict[str, str]:
+        """Copy the image that a container runs, to which its tag may no longer point. Returns its id by its name."""
+        name, node = service.task.container.image, self._record.engines[0].node_id
+        if "@" in name:
+            found = await node_client.ask(
+                self._client, ask.EnsureImage(reference=name, auth=registry_auth(name)), node=node
+            )
+            return {name: f"sha256:{found['id'].removeprefix('sha256:')}"}
+        await self._import(replace(image, name=name))
+        return {name: (await node_client.ask(self._client, ask.InspectImage(name=name), node=node))["Id"]}
+
+    async def _swarm_image(self, stack: Stack, service: ServiceSpec, nodes: Sequence[Node]) -> str:
+        """Bring the image to every node that may run the service, and return its pinned name. It is pulled if
+        possible, so that later deploys of the same tag ask the registry."""
+        image = stack.images[service.name]
+        places = [each.id for each in desired.possible_nodes(stack, service, nodes)]
+        if image.digest:
+            reference = f"{image.name}@{image.digest}"
+            try:
+                for node in (each for each in places if (image, each) not in self._pinned):
+                    self._say(f"Pulling {image.name} on {_hostname(nodes, node)}")
+                    asked = ask.EnsureImage(reference=reference, auth=registry_auth(reference))
+                    await node_client.ask(self._client, asked, node=node)
+                    self._pinned[image, node] = reference
+                return reference
+            except PyswarmError as error:
+                if not image.id:
+                    raise
+                self._say(
+                    f"warning: {error}; Docker's copy is used until you run `pyswarm pull {image.name}`"
+                )
+        if not image.id:
+            return service.task.container.image
+        image = replace(image, name=tagged(image.name), digest="")
+        pinned, source = await self._import(image), self._record.engine(image.node).node_id
+        leaders = [each.id for each in nodes if each.manager_status and each.manager_status.leader]
+        for node in (each for each in (*places, *leaders) if (image, each) not in self._pinned):
+            self._say(f"Sending image {image.name} to {_hostname(nodes, node)}")
+            saved = node_client.pieces(self._client, ask.SaveImages(references=(image.name,)), node=source)
+            async with aclosing(saved):
+                await node_client.ask(self._client, ask.LoadImages(), node=node, data=saved)
+            self._pinned[image, node] = pinned
+        return pinned
+
+    async def _import(self, image: Image) -> str:
+        engine = self._record.engine(image.node)
+        if (image, engine.node_id) not in self._pinned:
+            self._say(f"Copying image {image.name} on {engine.name}")
+            asked = ask.ImportDockerImage(socket=engine.socket, id=image.id, name=image.name)
+            await node_client.ask(self._client, asked, node=engine.node_id)
+            resolve = ask.ResolveImage(reference=image.name, built=True)
+            resolved = await node_client.ask(self._client, resolve, node=engine.node_id)
+            self._pinned[image, engine.node_id] = resolved["pinned"]
+        return self._pinned[image, engine.node_id]
+
+
+def _hostname(nodes: Sequence[Node], id: str) -> str:
+    return next(each.description.hostname for each in nodes if each.id == id)

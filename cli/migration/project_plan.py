@@ -1,0 +1,279 @@
+"""Plans the migration of one Compose project. Its own files are used if they still describe its containers."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from cli.compose import local
+from cli.migration import project_file
+from cli.migration.inventory import RUNNING, Inventory
+from cli.migration.plan import Image, Stack, VolumeCopy, anonymous_mounts, first_check, is_anonymous
+from compose.convert import StackSpecs, convert_stack
+from compose.deployment import with_tag
+from compose.errors import ComposeErrors
+from compose.load import load_project
+from compose.project import Project
+from pyswarm.docker.labels import ANONYMOUS
+from pyswarm.images.references import tagged
+from pyswarm.remote.dockerd import Json
+from pyswarm.specs import Mount, PortConfig, ServiceSpec, with_container
+from pyswarm.status import docker_socket
+
+ENV_FILES_LABEL = "com.docker.compose.project.environment_file"
+NUMBER_LABEL = "com.docker.compose.container-number"
+_SLOT = "{{.Task.Slot}}"
+
+
+def is_running(container: Json) -> bool:
+    return container["State"]["Status"] in RUNNING
+
+
+def by_service(containers: Sequence[Json]) -> dict[str, list[Json]]:
+    """Return each service's containers, the running ones first."""
+    found: dict[str, list[Json]] = {}
+    for each in sorted(containers, key=lambda each: not is_running(each)):
+        found.setdefault(each["Config"]["Labels"][local.SERVICE_LABEL], []).append(each)
+    return dict(sorted(found.items()))
+
+
+def files_of(stack: Stack) -> list[str]:
+    """Return the files with which the project's newest container was created."""
+    return [each for each in _newest_labels(stack).get(local.FILES_LABEL, "").split(",") if each]
+
+
+def _newest_labels(stack: Stack) -> Mapping[str, str]:
+    return max(stack.containers, key=lambda each: each["Created"])["Config"]["Labels"]
+
+
+def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) -> Stack:
+    """Plan the migration of the project with these containers (their inspections) on this machine."""
+    machine = inventory.machines[0]
+    containers = sorted(
+        containers, key=lambda c: (int(c["Config"]["Labels"].get(NUMBER_LABEL, 0)), c["Name"])
+    )
+    services, host = by_service(containers), machine.engine.name
+    mounts = [mount for each in containers for mount in each["Mounts"]]
+    named = sorted({m["Name"] for m in mounts if m["Type"] == "volume" and not is_anonymous(m["Name"])})
+    volumes = {each: machine.volumes[each] for each in named}
+    attached = {network for each in containers for network in each["NetworkSettings"]["Networks"]}
+    networks = {
+        each["Name"]: each
+        for each in sorted(inventory.networks, key=lambda each: each["Name"])
+        if each["Name"] in attached - {"host", "none", "bridge"}
+    }
+    plain = [each for each, found in volumes.items() if not (found.get("Options") or {}).get("device")]
+    running = [each for each in containers if is_running(each)]
+    stack = Stack(
+        name=name,
+        kind="project",
+        containers=tuple(containers),
+        networks=tuple(networks.values()),
+        docker_volumes=tuple(volumes.values()),
+        volumes=(
+            *(VolumeCopy(name=each, docker_name=each, node=host) for each in plain),
+            *dict.fromkeys(copy for each in services.values() for copy in _anonymous_copies(each, host)),
+        ),
+        images={
+            f"{name}_{key}": Image(
+                name=first["Config"]["Image"].partition("@")[0], id=first["Image"], node=host
+            )
+            for key, (first, *_) in services.items()
+        },
+        ports=tuple(
+            f"{f'{address}:' if address else ''}{port}->{target}"
+            for each in running
+            for address, port, target in _bound(each)
+        ),
+        blockers=tuple(
+            f"volume {each} needs the plugin {found['Driver']}, and pyswarm has no volume plugins: move its data to a "
+            "local or NFS volume"
+            for each, found in volumes.items()
+            if found["Driver"] != "local"
+        ),
+        health_delay=max(first_check(each["Config"].get("Healthcheck")) for each in running),
+        stop_grace=max(float(each["Config"].get("StopTimeout", 10)) for each in running),
+    )
+    notes = [
+        f"service {key} is not running, and stays stopped"
+        for key, c in services.items()
+        if not is_running(c[0])
+    ]
+    if binds := sorted({m["Source"] for m in mounts if m["Type"] == "bind"} - set(docker_socket.PATHS)):
+        notes.append(f"the project keeps using {', '.join(binds)} in place")
+    if any(each.get("Source") in docker_socket.PATHS for each in mounts):
+        notes.append("the project gets pyswarm's Engine API instead of Docker's socket")
+    if reason := _why_not_own_files(stack, inventory.details):
+        text = project_file.generate(name, services, inventory.details, networks, volumes)
+        stack = replace(stack, compose_file=text)
+        notes.append(f"its Compose file is generated from its containers, because {reason}")
+        for key, (first, *_) in services.items():
+            if missing := project_file.not_converted(first):
+                notes.append(f"service {key} loses these settings: {', '.join(missing)}")
+    return replace(stack, notes=tuple(notes))
+
+
+def _bound(container: Json) -> list[tuple[str, int, str]]:
+    """Return the address, the port and the target (`80/tcp`) of each port that a container has published."""
+    found = (
+        ("" if each["HostIp"] in ("0.0.0.0", "::") else each["HostIp"], int(each["HostPort"]), target)
+        for target, bindings in (container["NetworkSettings"].get("Ports") or {}).items()
+        for each in bindings or ()
+    )
+    return list(dict.fromkeys(found))
+
+
+def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
+    """Return the name template of a service's anonymous volumes by path, as `pyswarm compose` names them."""
+    return {each["Destination"]: f"{each['Name'][:25]}-{_SLOT}" for each in anonymous_mounts(containers[0])}
+
+
+def _anonymous_copies(containers: Sequence[Json], host: str) -> list[VolumeCopy]:
+    sources = _anonymous_sources(containers)
+    return [
+        VolumeCopy(
+            name=source.replace(_SLOT, str(slot)), docker_name=mount["Name"], node=host, anonymous=True
+        )
+        for slot, container in enumerate(containers, 1)
+        for mount in anonymous_mounts(container)
+        if (source := sources.get(mount["Destination"]))
+    ]
+
+
+# ---------------------------------------------------------------------------------------------- the project's files
+
+
+def _load(stack: Stack) -> tuple[Project, StackSpecs]:
+    """Load the services that have containers. Raises ComposeErrors."""
+    labels = _newest_labels(stack)
+    if stack.compose_file:
+        project = load_project(
+            ["-"],
+            project_name=stack.name,
+            env_files=[Path(os.devnull)],
+            environ={},
+            stdin=lambda: stack.compose_file,
+        )
+    else:
+        project = load_project(
+            files_of(stack),
+            project_directory=Path(labels[local.DIRECTORY_LABEL]),
+            project_name=stack.name,
+            env_files=[Path(each) for each in labels.get(ENV_FILES_LABEL, "").split(",") if each],
+            environ=os.environ,
+            profiles=["*"],
+        )
+    specs = local.only(convert_stack(project, stack.name, one_machine=True), by_service(stack.containers))
+    return project, replace(specs, services=tuple(map(with_tag, specs.services)), builds=())
+
+
+def _why_not_own_files(stack: Stack, details: Mapping[str, Json]) -> str:
+    """Return why the project's own files cannot be used, or "" if they can."""
+    files = files_of(stack)
+    if not files or local.DIRECTORY_LABEL not in _newest_labels(stack):
+        return "its containers do not name their files"
+    if missing := [each for each in files if not Path(each).is_absolute() or not Path(each).is_file()]:
+        return f"{missing[0]} does not exist"
+    try:
+        specs = {each.name: each for each in _load(stack)[1].services}
+    except ComposeErrors as errors:
+        return f"its own cannot be loaded ({str(errors).splitlines()[0]})"
+    for key, containers in by_service(stack.containers).items():
+        spec = specs.get(f"{stack.name}_{key}")
+        if spec is None:
+            return f"{files[0]} no longer has the service {key}"
+        for container in containers:
+            if found := differences(spec, container, details.get(container["Image"], {})):
+                return f"service {key} differs from {files[0]} in {', '.join(found)}"
+    return ""
+
+
+def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
+    """Name what a container has otherwise than its file says. The file may have been edited, or the container was
+    created with variables of a shell."""
+    wanted, config, base = spec.task.container, container["Config"], image.get("Config") or {}
+    has, inherited = set(config.get("Env") or ()), set(base.get("Env") or ())
+    variables = ({each for each in wanted.env if "=" in each} - has) | (has - inherited - set(wanted.env))
+    found = [f"the variable {name}" for name in sorted({each.partition("=")[0] for each in variables})]
+    if wanted.image not in (tagged(config["Image"]), tagged(config["Image"].replace("_", "-"))):
+        found.append("its image")
+    default = () if wanted.command is not None else base.get("Cmd") or ()
+    if list(default if wanted.args is None else wanted.args) != (config.get("Cmd") or []):
+        found.append("its command")
+    mounted = {
+        (each["Destination"], each.get("Name") or each["Source"])
+        for each in container["Mounts"]
+        if each["Type"] in ("volume", "bind") and not is_anonymous(each.get("Name", ""))
+    }
+    declared = {
+        (posixpath.normpath(each.target), posixpath.normpath(each.source))
+        for each in wanted.mounts
+        if each.type in ("volume", "bind") and each.source
+    }
+    files = {posixpath.join("/run/secrets", each.target) for each in wanted.secrets}
+    files |= {posixpath.join("/", each.target) for each in wanted.configs}
+    found += [f"the mount at {path}" for path in sorted({path for path, _ in mounted ^ declared} - files)]
+    published = {
+        (target, binding["HostPort"])
+        for target, bindings in (container["HostConfig"].get("PortBindings") or {}).items()
+        for binding in bindings or ()
+        if binding["HostPort"].isdigit() and int(binding["HostPort"])
+    }
+    ports = {
+        (f"{p.target_port}/{p.protocol}", str(p.published_port))
+        for p in spec.endpoint.ports
+        if p.published_port
+    }
+    return found if ports == published else [*found, "its ports"]
+
+
+def specs_of(stack: Stack, node_id: str, image_ids: Mapping[str, str]) -> StackSpecs:
+    """Return the specs that `pyswarm compose up` would deploy, for the containers that Docker runs now. `image_ids` has
+    the ids of the node's images by name. Raises ComposeErrors."""
+    project, specs = _load(stack)
+    containers = {f"{stack.name}_{key}": each for key, each in by_service(stack.containers).items()}
+    running = {name for name, each in containers.items() if is_running(each[0])}
+    services = local.localized(specs, project, node_id, image_ids).services
+    return replace(
+        specs, services=tuple(_as_running(each, containers[each.name], running) for each in services)
+    )
+
+
+def _as_running(spec: ServiceSpec, containers: Sequence[Json], running: set[str]) -> ServiceSpec:
+    """Give a service the containers' number, anonymous volumes and ports. It does not wait for services that have
+    exited, such as a schema migration, because these are not run again."""
+    sources = _anonymous_sources(containers)
+    mounts = spec.task.container.mounts
+    declared = {posixpath.normpath(each.target) for each in mounts}
+
+    def named(mount: Mount) -> Mount:
+        source = sources.get(posixpath.normpath(mount.target))
+        if mount.type != "volume" or mount.source or source is None:
+            return mount
+        return replace(mount, source=source, volume_labels={**mount.volume_labels, ANONYMOUS: ""})
+
+    of_image = (Mount(target=each) for each in sources if each not in declared)
+    count = sum(map(is_running, containers))
+    ports = spec.endpoint.ports
+    return replace(
+        with_container(spec, mounts=tuple(map(named, (*mounts, *of_image)))),
+        mode=replace(spec.mode, replicas=count or len(containers)),
+        stopped=not count,
+        depends_on=tuple(each for each in spec.depends_on if each.service in running),
+        endpoint=replace(spec.endpoint, ports=_with_chosen(ports, containers[0]) if count == 1 else ports),
+    )
+
+
+def _with_chosen(ports: Sequence[PortConfig], container: Json) -> tuple[PortConfig, ...]:
+    """Keep the port numbers that Docker chose."""
+    fixed = {each.published_port for each in ports}
+    chosen = {target: port for _, port, target in _bound(container) if port not in fixed}
+    return tuple(
+        replace(
+            each, published_port=each.published_port or chosen.pop(f"{each.target_port}/{each.protocol}", 0)
+        )
+        for each in ports
+    )

@@ -1,0 +1,83 @@
+"""Node commands for the Docker daemon on the same machine, which `pyswarm migrate` sends. Only administrators may."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import stat
+import tempfile
+from contextlib import aclosing
+from pathlib import Path
+from urllib.parse import quote
+
+from node_agent.commands.exchange import Exchange, Handlers, on
+from node_agent.images.buildah import Images
+from node_agent.storage import mounts
+from node_agent.storage.task_storage import Storage
+from node_agent.volumes.docker_volumes import DockerVolumes
+from pyswarm.api import node_commands as ask
+from pyswarm.errors import Conflict, Invalid
+from pyswarm.remote import dockerd
+from pyswarm.validation.validate import MAX_SECRET
+
+
+class DockerCommands:
+    def __init__(self, state: Path, images: Images, storage: Storage) -> None:
+        """`state` is the agent's state directory."""
+        self._scratch = state / "scratch"
+        self._images = images
+        self._volumes = DockerVolumes(state / "volumes", storage)
+
+    def handlers(self) -> Handlers:
+        return {
+            **on(ask.CallDocker, self._call),
+            **on(ask.ImportDockerImage, self._import_image),
+            **on(ask.ReadDockerSecret, self._read_secret),
+            **on(ask.ImportDockerVolume, lambda asked, _: self._volumes.copy_in(asked)),
+            **on(ask.CompareDockerVolume, lambda asked, _: self._volumes.is_same(asked)),
+            **on(ask.ExportDockerVolume, lambda asked, _: self._volumes.copy_out(asked)),
+            **on(ask.SwapDockerVolume, lambda asked, _: self._volumes.swap(asked)),
+        }
+
+    async def _call(self, asked: ask.CallDocker, exchange: Exchange) -> ask.Nothing:
+        body = json.loads(asked.body or "null")
+        async with aclosing(dockerd.stream(asked.socket, asked.method, asked.path, body)) as response:
+            async for data in response:
+                await exchange.send(data)
+        return {}
+
+    async def _import_image(self, asked: ask.ImportDockerImage, exchange: Exchange) -> ask.Nothing:
+        self._scratch.mkdir(parents=True, exist_ok=True)
+        saved = dockerd.stream(asked.socket, "GET", f"/images/{quote(asked.id, safe=':')}/get")
+        try:
+            with tempfile.NamedTemporaryFile(dir=self._scratch, prefix="docker-", suffix=".tar") as file:
+                async with aclosing(saved):
+                    async for data in saved:
+                        await asyncio.to_thread(file.write, data)
+                file.flush()
+                loaded = await self._images.load(Path(file.name), ())
+        except OSError as error:
+            raise Invalid(f"cannot save image {asked.name} in {self._scratch}: {error.strerror}") from None
+        await self._images.tag(loaded[0], asked.name)
+        return {}
+
+    async def _read_secret(self, asked: ask.ReadDockerSecret, exchange: Exchange) -> ask.Nothing:
+        found = await dockerd.call(asked.socket, "GET", f"/containers/{quote(asked.container, safe='')}/json")
+        if not found["State"]["Running"]:
+            raise Conflict(f"container {asked.container[:12]} is no longer running")
+        await exchange.send(await asyncio.to_thread(read_secret, found["State"]["Pid"], asked.path))
+        return {}
+
+
+def read_secret(pid: int, path: str) -> bytes:
+    """Read a secret's file as the process sees it. This needs no program in the image, and no symlink leads out of the
+    container. Raises Invalid unless it is a regular file of a secret's size."""
+    try:
+        with mounts.path_in_root(Path(f"/proc/{pid}/root"), path) as file:
+            found = file.stat()
+            if not stat.S_ISREG(found.st_mode) or found.st_size > MAX_SECRET:
+                raise Invalid(f"{path} in the container is not a secret's file")
+            return file.read_bytes()
+    except OSError as error:
+        raise Invalid(f"cannot read {path} in the container: {os.strerror(error.errno or 0)}") from None
