@@ -11,8 +11,8 @@ from hypothesis.internal.conjecture import providers
 
 TESTS = Path(__file__).parent
 ON_THE_MACHINE = (TESTS / "integration", TESTS / "e2e")
-collect_ignore = ["machines"]
-"""The tests on QEMU guests run only when they are named, as `make test-machines` does."""
+collect_ignore = ["machines", "migrate"]
+"""These run only when they are named, as `make test-machines` and `make test-migrate` do."""
 BROKE_OFF = pytest.StashKey[bool]()
 
 settings.register_profile(

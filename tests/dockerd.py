@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import socket
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -67,7 +68,8 @@ def namespace(name: str) -> Iterator[Sequence[str]]:
 
 def _answers(address: str, daemon: subprocess.Popen[bytes], log: Path) -> bool:
     assert daemon.poll() is None, f"dockerd ended: {log.read_text()[-2000:]}"
-    with contextlib.suppress(DockerException):
+    with contextlib.suppress(DockerException, OSError), socket.socket(socket.AF_UNIX) as probe:
+        probe.connect(address.removeprefix("unix://"))  # docker-py leaks the socket of a refused connection
         client = docker.DockerClient(base_url=address)
         client.close()
         return True

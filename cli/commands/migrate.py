@@ -101,7 +101,7 @@ def _socket(text: str) -> tuple[str, str]:
 
 
 def _volume_nodes(entries: Sequence[str]) -> dict[str, str]:
-    pairs = [each.partition("=")[::2] for each in entries]
+    pairs = [(volume, node) for volume, _, node in (each.partition("=") for each in entries)]
     if not all(volume and node for volume, node in pairs):
         raise click.BadParameter("use VOLUME=NODE", param_hint="--volume-node")
     return dict(pairs)

@@ -144,7 +144,7 @@ class Cutover:
         self._say(f"pyswarm runs {self._names}{took}. To go back: pyswarm migrate --back {self._names}")
 
     def _request(self, stack: Stack) -> DeployRequest:
-        specs = desired.specs_of(stack, self._record.engines[0].node_id, self._record.image_ids)
+        specs = desired.specs_of(stack, self._record.engines[0].node_id)
         services = (
             with_container(each, image=self._record.images.get(each.name, each.task.container.image))
             for each in specs.services

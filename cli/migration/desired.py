@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -21,11 +21,11 @@ from pyswarm.specs import ConfigSpec, Driver, NetworkSpec, ServiceSpec, VolumeSp
 from pyswarm.validation.constraints import node_matches
 
 
-def specs_of(stack: Stack, node_id: str, image_ids: Mapping[str, str] | None = None) -> StackSpecs:
+def specs_of(stack: Stack, node_id: str) -> StackSpecs:
     """Return the stack's specs. `node_id` is this machine's node, on which a project runs. Raises Invalid."""
     try:
         if stack.kind == "project":
-            return project_plan.specs_of(stack, node_id, image_ids or {})
+            return project_plan.specs_of(stack, node_id)
         project = load_project(
             ["-"],
             project_name="stack",

@@ -49,9 +49,7 @@ class Record:
     """This machine's comes first."""
     phase: Phase
     images: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The image of each Swarm service, pinned to the digest that it has in pyswarm."""
-    image_ids: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The ids of the projects' images in pyswarm, by name."""
+    """The image of each service, pinned to the digest that it has in pyswarm."""
     suffix: str = ""
     """The end of the spare volumes' names."""
     spares: tuple[Spare, ...] = ()

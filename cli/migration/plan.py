@@ -53,10 +53,15 @@ class Image:
 
     name: str
     digest: str = ""
-    """Its digest in the registry, if Swarm has pinned one."""
+    """Its digest in the registry, if it is pinned to one."""
     id: str = ""
     """Its id on the machine `node`; "" if the service has no container."""
     node: str = ""
+
+    @classmethod
+    def of(cls, reference: str, *, id: str = "", node: str = "") -> Image:
+        name, _, digest = reference.partition("@")
+        return cls(name=name, digest=digest, id=id, node=node)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -28,8 +28,10 @@ class Preparation:
         self._client = client
         self._record = record
         self._say = say
-        self._pinned: dict[tuple[Image, str], str] = {}
-        """The images that a node already has, by image and node id."""
+        self._sources: dict[tuple[str, str], tuple[str, str]] = {}
+        """The pinned name of each image that was copied from Docker, and the node that has it, by name and id."""
+        self._present: set[tuple[str, str]] = set()
+        """The pinned images that nodes already have, each with the node's id."""
 
     async def run(self, inventory: Inventory) -> Record:
         """Return the record with the images that pyswarm is to run."""
@@ -53,14 +55,12 @@ class Preparation:
         secrets = {each.name: each for stack, _ in stacks for each in stack.secrets}
         for secret in secrets.values():
             await self._copy_secret(secret)
-        images, ids = dict[str, str](), dict[str, str]()
-        for stack, specs in stacks:
-            for service in specs.services:
-                if stack.kind == "project":
-                    ids |= await self._project_image(stack.images[service.name], service)
-                else:
-                    images[service.name] = await self._swarm_image(stack, service, nodes)
-        return replace(self._record, images=images, image_ids=ids)
+        images = {
+            service.name: await self._copy_image(stack, service, nodes)
+            for stack, specs in stacks
+            for service in specs.services
+        }
+        return replace(self._record, images=images)
 
     async def _copy_secret(self, secret: SecretSource) -> None:
         """The value passes through memory only, over the cluster's encrypted connections."""
@@ -75,30 +75,19 @@ class Preparation:
         labels = {**secret.labels, MIGRATED_LABEL: secret.id}
         await self._client.create(SecretSpec(name=secret.name, labels=labels, data=data))
 
-    async def _project_image(self, image: Image, service: ServiceSpec) -> dict[str, str]:
-        """Copy the image that a container runs, to which its tag may no longer point. Returns its id by its name."""
-        name, node = service.task.container.image, self._record.engines[0].node_id
-        if "@" in name:
-            found = await node_client.ask(
-                self._client, ask.EnsureImage(reference=name, auth=registry_auth(name)), node=node
-            )
-            return {name: f"sha256:{found['id'].removeprefix('sha256:')}"}
-        await self._import(replace(image, name=name))
-        return {name: (await node_client.ask(self._client, ask.InspectImage(name=name), node=node))["Id"]}
-
-    async def _swarm_image(self, stack: Stack, service: ServiceSpec, nodes: Sequence[Node]) -> str:
-        """Bring the image to every node that may run the service, and return its pinned name. It is pulled if
-        possible, so that later deploys of the same tag ask the registry."""
+    async def _copy_image(self, stack: Stack, service: ServiceSpec, nodes: Sequence[Node]) -> str:
+        """Bring the image that Docker runs, to which its tag may no longer point, to every node that may run the
+        service, and return its pinned name. It is pulled if possible, so that later deploys ask the registry."""
         image = stack.images[service.name]
         places = [each.id for each in desired.possible_nodes(stack, service, nodes)]
         if image.digest:
             reference = f"{image.name}@{image.digest}"
             try:
-                for node in (each for each in places if (image, each) not in self._pinned):
+                for node in (each for each in places if (reference, each) not in self._present):
                     self._say(f"Pulling {image.name} on {_hostname(nodes, node)}")
                     asked = ask.EnsureImage(reference=reference, auth=registry_auth(reference))
                     await node_client.ask(self._client, asked, node=node)
-                    self._pinned[image, node] = reference
+                    self._present.add((reference, node))
                 return reference
             except PyswarmError as error:
                 if not image.id:
@@ -108,27 +97,30 @@ class Preparation:
                 )
         if not image.id:
             return service.task.container.image
-        image = replace(image, name=tagged(image.name), digest="")
-        pinned, source = await self._import(image), self._record.engine(image.node).node_id
-        leaders = [each.id for each in nodes if each.manager_status and each.manager_status.leader]
-        for node in (each for each in (*places, *leaders) if (image, each) not in self._pinned):
+        image = replace(image, name=tagged(service.task.container.image.partition("@")[0]))
+        pinned, source = await self._import(image)
+        if stack.kind != "project":  # nodes that lack an image ask the leader first
+            places += [each.id for each in nodes if each.manager_status and each.manager_status.leader]
+        for node in (each for each in places if (pinned, each) not in self._present):
             self._say(f"Sending image {image.name} to {_hostname(nodes, node)}")
-            saved = node_client.pieces(self._client, ask.SaveImages(references=(image.name,)), node=source)
+            saved = node_client.pieces(self._client, ask.SaveImages(references=(pinned,)), node=source)
             async with aclosing(saved):
                 await node_client.ask(self._client, ask.LoadImages(), node=node, data=saved)
-            self._pinned[image, node] = pinned
+            self._present.add((pinned, node))
         return pinned
 
-    async def _import(self, image: Image) -> str:
+    async def _import(self, image: Image) -> tuple[str, str]:
+        """Copy an image from Docker once. Returns its pinned name, and the node that has it."""
         engine = self._record.engine(image.node)
-        if (image, engine.node_id) not in self._pinned:
+        if (image.name, image.id) not in self._sources:
             self._say(f"Copying image {image.name} on {engine.name}")
             asked = ask.ImportDockerImage(socket=engine.socket, id=image.id, name=image.name)
             await node_client.ask(self._client, asked, node=engine.node_id)
             resolve = ask.ResolveImage(reference=image.name, built=True)
             resolved = await node_client.ask(self._client, resolve, node=engine.node_id)
-            self._pinned[image, engine.node_id] = resolved["pinned"]
-        return self._pinned[image, engine.node_id]
+            self._sources[image.name, image.id] = resolved["pinned"], engine.node_id
+            self._present.add(self._sources[image.name, image.id])
+        return self._sources[image.name, image.id]
 
 
 def _hostname(nodes: Sequence[Node], id: str) -> str:

@@ -207,4 +207,4 @@ def _networks(project: str, key: str, container: Json, owners: Mapping[str, str]
         )
         for name, found in container["NetworkSettings"]["Networks"].items()
     }
-    return {"networks": attached if any(attached.values()) else list(attached)}
+    return present(networks=swarm_file.attachments(attached))

@@ -78,9 +78,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
             *dict.fromkeys(copy for each in services.values() for copy in _anonymous_copies(each, host)),
         ),
         images={
-            f"{name}_{key}": Image(
-                name=first["Config"]["Image"].partition("@")[0], id=first["Image"], node=host
-            )
+            f"{name}_{key}": Image.of(first["Config"]["Image"], id=first["Image"], node=host)
             for key, (first, *_) in services.items()
         },
         ports=tuple(
@@ -102,7 +100,8 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
         for key, c in services.items()
         if not is_running(c[0])
     ]
-    if binds := sorted({m["Source"] for m in mounts if m["Type"] == "bind"} - set(docker_socket.PATHS)):
+    bound = (m for m in mounts if m["Type"] == "bind" and not m["Destination"].startswith("/run/secrets/"))
+    if binds := sorted({each["Source"] for each in bound} - set(docker_socket.PATHS)):
         notes.append(f"the project keeps using {', '.join(binds)} in place")
     if any(each.get("Source") in docker_socket.PATHS for each in mounts):
         notes.append("the project gets pyswarm's Engine API instead of Docker's socket")
@@ -230,13 +229,13 @@ def differences(spec: ServiceSpec, container: Json, image: Json) -> list[str]:
     return found if ports == published else [*found, "its ports"]
 
 
-def specs_of(stack: Stack, node_id: str, image_ids: Mapping[str, str]) -> StackSpecs:
-    """Return the specs that `pyswarm compose up` would deploy, for the containers that Docker runs now. `image_ids` has
-    the ids of the node's images by name. Raises ComposeErrors."""
+def specs_of(stack: Stack, node_id: str) -> StackSpecs:
+    """Return the specs that `pyswarm compose up` would deploy, for the containers that Docker runs now.
+    Raises ComposeErrors."""
     project, specs = _load(stack)
     containers = {f"{stack.name}_{key}": each for key, each in by_service(stack.containers).items()}
     running = {name for name, each in containers.items() if is_running(each[0])}
-    services = local.localized(specs, project, node_id, image_ids).services
+    services = local.localized(specs, project, node_id).services
     return replace(
         specs, services=tuple(_as_running(each, containers[each.name], running) for each in services)
     )

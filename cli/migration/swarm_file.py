@@ -212,6 +212,13 @@ def file_reference(key: str, file: Json) -> str | Entry:
     return entry if len(entry) > 1 else key
 
 
+def attachments(networks: Entry) -> Entry | list[str]:
+    """Return the shortest form of a service's `networks`."""
+    if any(networks.values()):
+        return networks
+    return [] if list(networks) == ["default"] else list(networks)
+
+
 def network(found: Json) -> Entry:
     """Return the definition of an overlay network. pyswarm chooses its own subnet and VXLAN id."""
     options = found.get("Options") or {}
@@ -266,7 +273,7 @@ class _Dumper(yaml.SafeDumper):
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
     """Quote text that starts like a number: YAML versions disagree on what `1e3`, `0o17` and `22:22` are."""
-    style = '"' if re.match(r"[-+]?\.?\d", text) else None
+    style = '"' if re.match(r"[-+]?\.?\d(?!\d*([hmsKMG]|ms)\Z)", text) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 
 

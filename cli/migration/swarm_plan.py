@@ -239,7 +239,7 @@ class _Planner:
                 aliases=[each for each in dict.fromkeys(aliases) if each not in (key, f"{self._name}_{key}")],
                 driver_opts=wish.get("DriverOpts"),
             )
-        return present(networks=attached if any(attached.values()) else list(attached))
+        return present(networks=swarm_file.attachments(attached))
 
     def _uses_host_network(self, spec: Json) -> bool:
         (id,) = (each["ID"] for each in self._inventory.services if each["Spec"]["Name"] == spec["Name"])
@@ -471,11 +471,11 @@ def _port_text(port: Json) -> str:
 
 
 def _image(spec: Json, containers: Sequence[tuple[Machine, Json]]) -> Image:
-    name, _, digest = spec["TaskTemplate"]["ContainerSpec"]["Image"].partition("@")
+    reference = spec["TaskTemplate"]["ContainerSpec"]["Image"]
     if not containers:
-        return Image(name=name, digest=digest)
+        return Image.of(reference)
     machine, container = containers[0]
-    return Image(name=name, digest=digest, id=container["ImageID"], node=machine.engine.name)
+    return Image.of(reference, id=container["ImageID"], node=machine.engine.name)
 
 
 def _only(attribute: str, nodes: set[str], values: Mapping[str, str]) -> list[str]:

@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import tarfile
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -94,7 +95,7 @@ class Site:
     def migrate(self, *arguments: str, code: int = 0) -> str:
         """Run `pyswarm migrate` on the manager, and return all of its output."""
         done = self.machines["m1"].exec(*self.command(*arguments))
-        print(f"\n$ pyswarm migrate {' '.join(arguments)}\n{done.stdout}{done.stderr}")
+        print(f"\n{time.strftime('%X')} $ pyswarm migrate {' '.join(arguments)}\n{done.stdout}{done.stderr}")
         assert done.returncode == code, done.stderr
         return done.stdout + done.stderr
 
