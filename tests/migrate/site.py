@@ -150,7 +150,11 @@ def running_site() -> Iterator[Site]:
         stack.callback(cluster.leave)
         site = Site(cluster)
         for machine in cluster.lab.machines:
-            stack.enter_context(dockerd(machine.directory / "docker", machine.argv(["env"]), machine.cgroup))
+            stack.enter_context(
+                dockerd(
+                    machine.directory / "docker", machine.argv(["env"]), [f"--cgroup-parent={machine.cgroup}"]
+                )
+            )
         first, *others = cluster.lab.machines
         site.docker("swarm", "init", f"--advertise-addr={first.address}")
         token = site.docker("swarm", "join-token", "-q", "worker")

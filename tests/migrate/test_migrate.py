@@ -1,7 +1,7 @@
 """`pyswarm migrate` between a real Docker Swarm of three nodes and pyswarm: `make test-migrate`.
 
 Swarm's virtual IPs need IPVS, which not every kernel has. So Docker is reached only through host ports and `dnsrr`; the
-ingress ports that it holds are checked once pyswarm serves them. `PYSWARM_RECORD=1` rewrites the fast tests' fixture."""
+ingress ports that it holds are checked once pyswarm serves them. `PYSWARM_RECORD=1` rewrites `FIXTURE`."""
 
 from __future__ import annotations
 
@@ -49,7 +49,10 @@ services:
     ports: [{{target: 80, published: 8080, mode: host}}]
     secrets: [{{source: password, target: db/password, mode: 0400}}]
     configs: [{{source: site, target: /etc/site.conf}}]
-    deploy: {{endpoint_mode: dnsrr, placement: {{constraints: [node.hostname==w2]}}, resources: {{limits: {{memory: 64M}}}}}}
+    deploy:
+      endpoint_mode: dnsrr
+      placement: {{constraints: [node.hostname==w2]}}
+      resources: {{limits: {{memory: 64M}}}}
   api:
     image: app
     environment: {{NAME: api}}
