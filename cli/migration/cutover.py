@@ -17,7 +17,7 @@ from cli.migration import desired
 from cli.migration.docker_side import DockerSide, for_all
 from cli.migration.inventory import Inventory
 from cli.migration.journal import Journal, Phase, Record, Spare
-from cli.migration.plan import Group, Stack, VolumeCopy, copies, names
+from cli.migration.plan import SLOT, Group, Stack, VolumeCopy, copies, names
 from cli.migration.preparation import Preparation
 from cli.removal import until_gone
 from compose.deployment import check, request_of
@@ -26,7 +26,7 @@ from pyswarm.api import node_commands as ask
 from pyswarm.clock import Clock
 from pyswarm.docker.labels import ANONYMOUS
 from pyswarm.errors import Conflict, NotFound, PyswarmError, Unavailable
-from pyswarm.objects import Node, Volume
+from pyswarm.objects import Node, Volume, volume_name
 from pyswarm.remote import node_client
 from pyswarm.specs import STACK_LABEL, with_container
 from pyswarm.status.convergence.progress import Progress
@@ -263,6 +263,7 @@ class Cutover:
                 raise Conflict(
                     f"Docker no longer has {', '.join(removed)}, so there is nothing to go back to"
                 )
+            await self._report_new_volumes()
             if not carry:
                 return ()
             if restarted:
@@ -340,6 +341,24 @@ class Cutover:
         return await for_all(
             changed, lambda each: self._copy_out(each, "3", "2" if each in copied else "", final=True)
         )
+
+    async def _report_new_volumes(self) -> None:
+        """Name the volumes with data that Docker has no place for, such as those that a later deploy has added."""
+        tasks = [task for stack in self._record.group for task in await self._client.tasks(_label(stack))]
+        hosts = {each.node_id: each.name for each in self._record.engines}
+        elsewhere = {
+            each.spec.name for each in await self._client.volumes() if each.spec.driver.options.get("device")
+        }
+        written = {
+            (name.replace(SLOT, str(task.slot)), hosts.get(task.node_id, task.node_id))
+            for task in filter(running, tasks)
+            for mount in task.spec.container.mounts
+            if not mount.read_only and (name := volume_name(task, mount)) and name not in elsewhere
+        }
+        for name, host in sorted(written - {(each.name, each.node) for each in self._volumes}):
+            self._say(
+                f"warning: volume {name} on {host} did not come from Docker, so its data stays in pyswarm"
+            )
 
     async def _report_discarded(self) -> None:
         for volume in self._volumes:

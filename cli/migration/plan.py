@@ -11,6 +11,8 @@ from pyswarm.remote.dockerd import Json
 
 MIGRATED_LABEL = "pyswarm.migrated"
 """Marks a Swarm service that the migration has stopped. On a pyswarm secret, it holds the id of Swarm's secret."""
+SLOT = "{{.Task.Slot}}"
+"""The part of a volume's name that each task replaces with its number."""
 _ANONYMOUS_NAME = re.compile(r"[0-9a-f]{64}")
 
 
@@ -23,6 +25,14 @@ def anonymous_mounts(container: Json) -> list[Json]:
     """Return a container's mounts of anonymous volumes, sorted by path."""
     found = (each for each in container["Mounts"] if is_anonymous(each.get("Name", "")))
     return sorted(found, key=lambda each: each["Destination"])
+
+
+def needs_plugin(volume: str, driver: str) -> str:
+    """Return the blocker for a volume that is not of the local driver."""
+    return (
+        f"volume {volume} needs the plugin {driver}, and pyswarm has no volume plugins: move its data to a local or "
+        "NFS volume"
+    )
 
 
 def first_check(healthcheck: Json) -> float:

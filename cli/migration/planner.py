@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -11,7 +12,7 @@ import networkx
 from cli.compose.local import ONEOFF_LABEL, SERVICE_LABEL
 from cli.migration import desired
 from cli.migration.inventory import RUNNING, SERVICE_ID_LABEL, Inventory, Target, is_manager
-from cli.migration.plan import MIGRATED_LABEL, Group, Stack
+from cli.migration.plan import MIGRATED_LABEL, Group, Stack, copies
 from cli.migration.project_plan import is_running, plan_project
 from cli.migration.swarm_plan import is_job, plan_stack
 from compose.deployment import request_of
@@ -52,12 +53,12 @@ def _stacks(inventory: Inventory, target: Target, chosen: Mapping[str, str]) -> 
             continue
         if name := (spec.get("Labels") or {}).get(STACK_LABEL):
             stacks.setdefault(name, []).append(service)
-        elif not is_job(service):
+        elif not is_job(service, inventory.tasks):
             found.append(plan_stack(spec["Name"], "service", [service], inventory, target, chosen))
     found += [
         plan_stack(name, "stack", services, inventory, target, chosen)
         for name, services in stacks.items()
-        if not all(map(is_job, services))
+        if not all(is_job(each, inventory.tasks) for each in services)
     ]
     found += [
         plan_project(name, containers, inventory)
@@ -91,6 +92,13 @@ def _checked(stack: Stack, group: Group, inventory: Inventory, target: Target) -
         blockers.append(
             "it was migrated from another machine or state directory: run `pyswarm migrate` there"
         )
+    for one, other in itertools.product(stack.volumes, copies(group)):
+        per_node = one.per_node and other.per_node and one.docker_name == other.docker_name
+        if one != other and one.name == other.name and not per_node:
+            blockers.append(
+                f"Docker's volumes {one.docker_name} on {one.node} and {other.docker_name} on {other.node} would both "
+                f"become {one.name}: give one of them another name"
+            )
     for name, container in _outsiders(group, inventory):
         title = f"container {container['Names'][0].lstrip('/')} on {name}"
         used = {each.get("Name") for each in container["Mounts"] if each["RW"]}
@@ -216,7 +224,7 @@ def left_behind(inventory: Inventory, groups: Sequence[Group]) -> list[str]:
     lists = {
         "stopped Compose projects": stopped,
         "jobs, which are not run again": [
-            each["Spec"]["Name"] for each in inventory.services if is_job(each)
+            each["Spec"]["Name"] for each in inventory.services if is_job(each, inventory.tasks)
         ],
         "unused secrets": [each["Spec"]["Name"] for each in inventory.secrets if each["ID"] not in used],
         "unused configs": [each["Spec"]["Name"] for each in inventory.configs if each["ID"] not in used],

@@ -11,7 +11,16 @@ from pathlib import Path
 from cli.compose import local
 from cli.migration import project_file
 from cli.migration.inventory import RUNNING, Inventory
-from cli.migration.plan import Image, Stack, VolumeCopy, anonymous_mounts, first_check, is_anonymous
+from cli.migration.plan import (
+    SLOT,
+    Image,
+    Stack,
+    VolumeCopy,
+    anonymous_mounts,
+    first_check,
+    is_anonymous,
+    needs_plugin,
+)
 from compose.convert import StackSpecs, convert_stack
 from compose.deployment import with_tag
 from compose.errors import ComposeErrors
@@ -25,7 +34,6 @@ from pyswarm.status import docker_socket
 
 ENV_FILES_LABEL = "com.docker.compose.project.environment_file"
 NUMBER_LABEL = "com.docker.compose.container-number"
-_SLOT = "{{.Task.Slot}}"
 
 
 def is_running(container: Json) -> bool:
@@ -86,12 +94,7 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
             for each in running
             for address, port, target in _bound(each)
         ),
-        blockers=tuple(
-            f"volume {each} needs the plugin {found['Driver']}, and pyswarm has no volume plugins: move its data to a "
-            "local or NFS volume"
-            for each, found in volumes.items()
-            if found["Driver"] != "local"
-        ),
+        blockers=_blockers(running, volumes),
         health_delay=max(first_check(each["Config"].get("Healthcheck")) for each in running),
         stop_grace=max(float(each["Config"].get("StopTimeout", 10)) for each in running),
     )
@@ -115,6 +118,18 @@ def plan_project(name: str, containers: Sequence[Json], inventory: Inventory) ->
     return replace(stack, notes=tuple(notes))
 
 
+def _blockers(running: Sequence[Json], volumes: Mapping[str, Json]) -> tuple[str, ...]:
+    plugins = (
+        needs_plugin(name, each["Driver"]) for name, each in volumes.items() if each["Driver"] != "local"
+    )
+    failing = (
+        f"container {each['Name'][1:]} is unhealthy or restarting in Docker: fix it, or stop it"
+        for each in running
+        if each["State"]["Restarting"] or (each["State"].get("Health") or {}).get("Status") == "unhealthy"
+    )
+    return (*plugins, *failing)
+
+
 def _bound(container: Json) -> list[tuple[str, int, str]]:
     """Return the address, the port and the target (`80/tcp`) of each port that a container has published."""
     found = (
@@ -127,15 +142,13 @@ def _bound(container: Json) -> list[tuple[str, int, str]]:
 
 def _anonymous_sources(containers: Sequence[Json]) -> dict[str, str]:
     """Return the name template of a service's anonymous volumes by path, as `pyswarm compose` names them."""
-    return {each["Destination"]: f"{each['Name'][:25]}-{_SLOT}" for each in anonymous_mounts(containers[0])}
+    return {each["Destination"]: f"{each['Name'][:25]}-{SLOT}" for each in anonymous_mounts(containers[0])}
 
 
 def _anonymous_copies(containers: Sequence[Json], host: str) -> list[VolumeCopy]:
     sources = _anonymous_sources(containers)
     return [
-        VolumeCopy(
-            name=source.replace(_SLOT, str(slot)), docker_name=mount["Name"], node=host, anonymous=True
-        )
+        VolumeCopy(name=source.replace(SLOT, str(slot)), docker_name=mount["Name"], node=host, anonymous=True)
         for slot, container in enumerate(containers, 1)
         for mount in anonymous_mounts(container)
         if (source := sources.get(mount["Destination"]))

@@ -272,8 +272,9 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
-    """Quote text that starts like a number: YAML versions disagree on what `1e3`, `0o17` and `22:22` are."""
-    style = '"' if re.match(r"[-+]?\.?\d(?!\d*([hmsKMG]|ms)\Z)", text) else None
+    """Quote text with control characters, and text that starts like a number: YAML versions disagree on what `1e3`,
+    `0o17` and `22:22` are."""
+    style = '"' if not text.isprintable() or re.match(r"[-+]?\.?\d(?!\d*([hmsKMG]|ms)\Z)", text) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 
 

@@ -26,7 +26,7 @@ case $QUERY_STRING in
     add=*) echo "${QUERY_STRING#add=}" | tee -a /data/lines /cache/lines ;;
     sum=*) sha256sum < "${QUERY_STRING#sum=}" ;;
     cat=*) cat "${QUERY_STRING#cat=}" ;;
-    env=*) printenv "${QUERY_STRING#env=}" ;;
+    env=*) env | sed -n "s/^${QUERY_STRING#env=}=//p" ;;
     get=*) wget -qO- "http://${QUERY_STRING#get=}/cgi-bin/app?env=NAME" ;;
 esac
 """

@@ -106,6 +106,10 @@ volumes: {{data: {{}}}}
 
 
 class Database(Clients):
+    def write(self) -> None:
+        self._last = time.monotonic()
+        super().write()
+
     def ask(self, query: str) -> str | None:
         time.sleep(0.2)  # paces the writer
         return super().ask(query)

@@ -166,6 +166,7 @@ def test_commands_to_nodes_are_for_administrators_unless_there_is_a_rule():
         with pytest.raises(PermissionDenied, match="requires the admin role"):
             command_permissions.judge(operator, None, NodeCommand(verb=verb))
     makers = {"image.build", "image.load", "image.import", "image.tag", "task.commit"}
+    makers |= {verb for verb in known if verb.startswith("docker.")}  # Docker's socket is root
     assert not makers & set(command_permissions.RULES), (
         "who makes images is root on a node, or names them for others"
     )
