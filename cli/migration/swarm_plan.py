@@ -354,7 +354,7 @@ class _Planner:
         found = machines[0].volumes[source] if machines else {**driver, "Driver": driver.get("Name")}
         entry = present(driver_opts=found.get("Options"), labels=swarm_file.own_labels(options))
         if (found.get("Driver") or "local") != "local":
-            self._blockers.append(needs_plugin(source, found["Driver"]))
+            self._blockers.append(needs_plugin(source, str(found["Driver"])))
         elif (found.get("Options") or {}).get("device"):
             self._notes.append(f"volume {source} is mounted from the same place; nothing is copied")
         elif "{{" in source:
