@@ -37,7 +37,7 @@ def plan_inputs(
     versions: dict[Key, Version] = {}
     for each in (*new.secrets, *new.configs):
         kind = "secret" if isinstance(each, Secret) else "config"
-        versions[kind, _declared_name(each.spec)] = Version(name=each.spec.name, id=each.id)
+        versions[kind, declared_name(each.spec)] = Version(name=each.spec.name, id=each.id)
     desired = StackSpecs(
         stack=stack,
         services=tuple(_with_declared_names(spec, new) for spec in new.services),
@@ -66,18 +66,19 @@ def _own(stack: str, obj: Secret | Config) -> bool:
     return obj.spec.labels.get(STACK_LABEL) == stack
 
 
-def _declared_name(spec: SecretSpec | ConfigSpec) -> str:
+def declared_name(spec: SecretSpec | ConfigSpec) -> str:
+    """Return the name that the Compose file gave the secret or config that this is a version of."""
     return spec.labels.get(VERSION_OF_LABEL, spec.name)
 
 
 def _declared(spec: _Spec) -> _Spec:
     """Return a version's spec as the Compose file declared it."""
     labels = {key: value for key, value in spec.labels.items() if key != VERSION_OF_LABEL}
-    return replace(spec, name=_declared_name(spec), labels=labels)
+    return replace(spec, name=declared_name(spec), labels=labels)
 
 
 def _with_declared_names(spec: ServiceSpec, content: RevisionContent) -> ServiceSpec:
-    names = {each.id: _declared_name(each.spec) for each in (*content.secrets, *content.configs)}
+    names = {each.id: declared_name(each.spec) for each in (*content.secrets, *content.configs)}
 
     def declared(files: Iterable[FileReference]) -> tuple[FileReference, ...]:
         return tuple(replace(each, source_name=names.get(each.source_id, each.source_name)) for each in files)
@@ -103,8 +104,9 @@ def file_diffs(old: RevisionContent, new: RevisionContent, labels: tuple[str, st
 def _texts(content: RevisionContent, with_files: bool) -> Mapping[str, bytes]:
     sources = content.sources
     if sources is None or not with_files:
-        return {_declared_name(each.spec): each.spec.data for each in content.configs}
-    variables = "".join(f"{key}={value}\n" for key, value in sorted(sources.variables.items()))
+        return {declared_name(each.spec): each.spec.data for each in content.configs}
+    names = sorted(sources.variables.keys() - sources.secret_variables.keys())
+    variables = "".join(f"{name}={sources.variables[name]}\n" for name in names)
     files = {each.name: each.data for each in sources.files if each.kind in ("file", "config")}
     return {**files, VARIABLES: variables.encode()}
 

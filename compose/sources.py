@@ -9,16 +9,18 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Literal
 
+from compose import model
 from compose.convert import StackSpecs, scoped_name
 from compose.project import Project
 from compose.start import DISK, Files
 from compose.tree import below, mapping
 from pyswarm.api import SourceFile, StackSources
+from pyswarm.specs import ConfigSpec, SecretSpec
 
 PayloadKind = Literal["config", "secret", "unused"]
 STDIN = "stdin.yml"
 """The name under which a Compose file from standard input is kept."""
-_REFERENCE = re.compile(rb"\$\{?([A-Za-z_][A-Za-z0-9_]*)")
+_REFERENCE = re.compile(rb"(?<!\$)\$\{?([A-Za-z_][A-Za-z0-9_]*)")
 
 
 class Recorder:
@@ -69,14 +71,17 @@ class Recorder:
                 name=name(path), kind=kind, source=source, data=b"" if path in payloads else files[path]
             )
 
-        plain = [data for path, data in files.items() if path not in payloads]
+        used = _used(project, {path: data for path, data in files.items() if path not in payloads}, environ)
+        used |= _variables_of(project, specs, project.configs, specs.configs).keys() & environ.keys()
+        secrets = _variables_of(project, specs, project.secrets, specs.secrets)
         return StackSources(
             root=_text(root),
             directory=name(project.directory),
             compose_files=tuple(map(name, project.given_files)),
             env_files=tuple(name(path) for path in env_files if _normal(path) in files),
             profiles=tuple(profiles),
-            variables={key: _text(environ[key]) for key in sorted(_used(project, specs, plain, environ))},
+            variables={key: _text(environ[key]) for key in sorted(used)},
+            secret_variables={key: secrets[key] for key in sorted(secrets.keys() & environ.keys() - used)},
             files=tuple(map(kept, sorted(files))),
         )
 
@@ -86,8 +91,8 @@ class Recorder:
         found: dict[str, tuple[PayloadKind, str]] = {}
         uses: Counter[str] = Counter()
         for kind, declared, deployed in (
-            ("config", project.configs, specs.configs),
             ("secret", project.secrets, specs.secrets),
+            ("config", project.configs, specs.configs),  # last: a file that is both is not confidential
         ):
             names = {spec.name for spec in deployed}
             for key, each in declared.items():
@@ -106,21 +111,30 @@ def _deployed_name(project: Project, specs: StackSpecs, key: str, name: str) -> 
     return scoped_name(project.name, specs.stack, key, name)
 
 
-def _used(
-    project: Project, specs: StackSpecs, files: Iterable[bytes], environ: Mapping[str, str]
-) -> set[str]:
-    """Return the names in `environ` that the project depends on. No others are kept: they may be anyone's secrets."""
+def _variables_of(
+    project: Project,
+    specs: StackSpecs,
+    declared: Mapping[str, model.FileObject],
+    deployed: Iterable[SecretSpec | ConfigSpec],
+) -> dict[str, str]:
+    """Return the variables that are the data of these secrets or configs, each with the name of its object."""
+    names = {spec.name for spec in deployed}
+    found = {
+        each.environment: _deployed_name(project, specs, key, each.name) for key, each in declared.items()
+    }
+    return {variable: name for variable, name in found.items() if variable and name in names}
+
+
+def _used(project: Project, files: Mapping[str, bytes], environ: Mapping[str, str]) -> set[str]:
+    """Return the names in `environ` that the files refer to. No others are kept: they may be anyone's secrets."""
     names = {"COMPOSE_PROFILES", *(variable.name for variable in project.variables)}
-    for data in files:
-        names.update(name.decode() for name in _REFERENCE.findall(data))
-        names.update(("HOME",) if b"~/" in data else ())
+    for path in files.keys() - set(map(_normal, project.files)):  # the environment files
+        names.update(name.decode() for name in _REFERENCE.findall(files[path]))
+    if any(b"~/" in data for data in files.values()):
+        names.add("HOME")
     for service in mapping(project.tree.get("services")).values():
         for passed in (below(service, "environment"), below(service, "build", "args")):
             names.update(key for key, value in mapping(passed).items() if environ.get(key) == value.text())
-    deployed = {spec.name for spec in (*specs.secrets, *specs.configs)}
-    for key, each in (*project.secrets.items(), *project.configs.items()):
-        if _deployed_name(project, specs, key, each.name) in deployed:
-            names.add(each.environment)
     return names & environ.keys()
 
 

@@ -10,13 +10,16 @@ import asyncio
 import base64
 import binascii
 import json
+import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from aiohttp import web
 
+from pyswarm.api import DeployRequest, Release, StackSources
 from pyswarm.concurrency import run_concurrently, until_first
 from pyswarm.errors import Invalid
 from pyswarm.status.convergence.progress import Progress
@@ -38,7 +41,7 @@ MOST_BYTES = 4 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """An upload: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve"}`."""
+    """An upload: `{"stack", "main", "files": {name: text or {"base64"}}, "prune", "resolve", "atomic", "origin"}`."""
 
     stack: str
     main: str
@@ -46,6 +49,14 @@ class Submission:
     prune: bool = False
     resolve: bool = True
     """Whether to resolve image tags to digests."""
+    atomic: bool = False
+    origin: StackSources | None = None
+    """For the edited files of a revision: how they were loaded then. Its `root` takes the place of HERE, so that
+    relative bind mounts keep their paths; nothing is read from there."""
+
+    @property
+    def root(self) -> str:
+        return self.origin.root if self.origin is not None else HERE
 
 
 def read(body: Mapping[str, Any]) -> Submission:
@@ -62,8 +73,31 @@ def read(body: Mapping[str, Any]) -> Submission:
     if main not in found:
         raise Invalid(f"{main} is not among the files")
     return Submission(
-        str(body.get("stack") or ""), main, found, bool(body.get("prune")), bool(body.get("resolve", True))
+        str(body.get("stack") or ""),
+        main,
+        found,
+        prune=bool(body.get("prune")),
+        resolve=bool(body.get("resolve", True)),
+        atomic=bool(body.get("atomic")),
+        origin=_origin(body["origin"]) if body.get("origin") else None,
     )
+
+
+def _origin(given: Any) -> StackSources:
+    try:
+        origin = StackSources(
+            root=posixpath.normpath(posixpath.join("/", given["root"])),
+            directory=_name(given["directory"]),
+            compose_files=tuple(map(_name, given["compose_files"])),
+            env_files=tuple(map(_name, given["env_files"])),
+            profiles=tuple(map(str, given["profiles"])),
+            variables={key: str(value) for key, value in given["variables"].items()},
+        )
+    except (TypeError, KeyError, AttributeError):
+        raise Invalid("`origin` is not what the stack's files came with: open them again") from None
+    if not origin.compose_files:
+        raise Invalid("`origin` names no Compose file")
+    return origin
 
 
 def _name(name: str) -> str:
@@ -94,13 +128,15 @@ class Loaded:
     """Files that are referenced but were not uploaded."""
     project: Project | None = None
     specs: StackSpecs | None = None
+    sources: StackSources | None = None
+    root: str = HERE
 
     @property
     def serialized(self) -> dict[str, Any]:
         return {
-            "problems": [_serialize_problem(each) for each in self.problems],
-            "warnings": [_serialize_problem(each) for each in dict.fromkeys(self.warnings)],
-            "missing": [_short(each) for each in self.missing],
+            "problems": [_serialize_problem(each, self.root) for each in self.problems],
+            "warnings": [_serialize_problem(each, self.root) for each in dict.fromkeys(self.warnings)],
+            "missing": [_file_name(each, self.root) for each in self.missing],
             "services": sorted(self.project.services) if self.project is not None else [],
         }
 
@@ -111,6 +147,7 @@ def load(given: Submission) -> Loaded:
     from compose.deployment import specs_of
     from compose.errors import ComposeErrors
     from compose.load import load_project
+    from compose.sources import Recorder
 
     class Sent(start.MemoryDisk):
         """Records the requested files that are missing."""
@@ -123,16 +160,33 @@ def load(given: Submission) -> Loaded:
     def specs(project: Project) -> StackSpecs:
         return specs_of(project, given.stack or project.name)
 
+    def path(name: str) -> str:
+        return posixpath.normpath(posixpath.join(given.root, name))
+
     missing: list[str] = []
-    files = Sent({f"{HERE}/{name}": data for name, data in given.files.items()})
-    found = Loaded(missing=missing)
+    origin = given.origin or StackSources(
+        directory=posixpath.dirname(given.main), compose_files=(given.main,)
+    )
+    files = Recorder(Sent({path(name): data for name, data in given.files.items()}))
+    environ = {"HOME": f"{HERE}/~", "PWD": given.root, **origin.variables}
+    env_files = [path(name) for name in origin.env_files]
+    found = Loaded(missing=missing, root=given.root)
     try:
         found.project = load_project(
-            [f"{HERE}/{given.main}"], environ={"HOME": f"{HERE}/~", "PWD": HERE}, disk=files, use=specs
+            [path(name) for name in origin.compose_files],
+            project_directory=Path(path(origin.directory)),
+            env_files=[Path(each) for each in env_files],
+            profiles=origin.profiles,
+            environ=environ,
+            disk=files,
+            use=specs,
         )
         found.warnings = found.project.warnings
         found.problems = _relative_binds(found.project)
         found.specs = specs(found.project)
+        found.sources = files.sources(
+            found.project, found.specs, origin.variables, env_files, origin.profiles
+        )
         found.warnings = [*found.warnings, *found.specs.warnings, *_unbuilt(found.project, found.specs)]
     except ComposeErrors as errors:
         found.problems = [*found.problems, *errors.problems]
@@ -177,11 +231,16 @@ def _short(text: str) -> str:
     return _PREFIX.sub("", text)
 
 
-def _serialize_problem(problem: Problem) -> dict[str, Any]:
+def _file_name(path: str, root: str) -> str:
+    """Return the name of an uploaded file, given its path as a message shows it."""
+    return str(Path(path).absolute()).removeprefix(f"{root.rstrip('/')}/")
+
+
+def _serialize_problem(problem: Problem, root: str) -> dict[str, Any]:
     position = problem.position
     related = "".join(f" ({what} at {where})" for what, where in problem.related)
     return {
-        "file": _short(position.source.name) if position.line else "",
+        "file": _file_name(position.source.name, root) if position.line else "",
         "line": position.line,
         "column": position.column,
         "path": problem.path,
@@ -208,6 +267,17 @@ async def _valid_specs(call: Call) -> tuple[Submission, Loaded, StackSpecs]:
     return given, found, found.specs
 
 
+def _request(given: Submission, found: Loaded, specs: StackSpecs) -> DeployRequest:
+    """Return the deploy's request. Without `resolve`, the services of an edited revision keep their digests."""
+    from compose.deployment import request_of
+
+    resolve = "always" if given.resolve else "never" if given.origin is None else "changed"
+    request = request_of(
+        specs if given.origin is None else replace(specs, builds=()), prune=given.prune, resolve_image=resolve
+    )
+    return replace(request, release=Release(trigger="web", sources=found.sources, atomic=given.atomic))
+
+
 async def plan(call: Call) -> web.StreamResponse:
     """Return what a deploy would change, in order, without changing anything."""
     given, found, specs = await _valid_specs(call)
@@ -215,7 +285,7 @@ async def plan(call: Call) -> web.StreamResponse:
     from compose.plan import render_json
     from web import planner
 
-    meant = await planned(call.client, specs, given.prune, planner.plan)
+    meant = await planned(call.client, specs, given.prune, planner.plan, _request(given, found, specs))
     return answer(
         {
             **found.serialized,
@@ -228,18 +298,20 @@ async def plan(call: Call) -> web.StreamResponse:
 
 
 async def deploy(call: Call) -> web.StreamResponse:
-    """Deploy atomically. Pass the response's `services` to `progress` to follow the rollout."""
-    given, _, specs = await _valid_specs(call)
+    """Deploy atomically. Pass the response's `services` to `progress` to follow the rollout or, if it is `supervised`
+    because the managers take further steps, follow the stack's history."""
+    given, found, specs = await _valid_specs(call)
     from compose import deployment
 
-    resolve = "always" if given.resolve else "never"
-    request = deployment.request_of(specs, prune=given.prune, resolve_image=resolve)
+    request = _request(given, found, specs)
     await deployment.check(call.client, request, specs.external_volumes)
     done = await call.client.deploy(request)
+    revision = done.stack_revision
     return answer(
         {
             "actions": [line for line in map(action_line, done.actions) if line],
             "warnings": done.warnings,
+            "supervised": revision is not None and (revision.atomic or revision.state == "pre_deploy"),
             "services": await deployment.waited_for(call.client, request, done),
         }
     )

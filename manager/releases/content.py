@@ -86,7 +86,8 @@ def stored_sources(request: DeployRequest, actions: Sequence[DeployAction]) -> S
         id = ids.get((file.kind, file.source), "")
         return SourceFile(name=file.name, kind=file.kind if id else "unused", source=id)
 
-    return replace(sources, files=tuple(map(stored, sources.files)))
+    variables = {key: ids.get(("secret", name), "") for key, name in sources.secret_variables.items()}
+    return replace(sources, files=tuple(map(stored, sources.files)), secret_variables=variables)
 
 
 def check_names(sources: StackSources) -> None:
@@ -104,8 +105,9 @@ def size_of(sources: StackSources) -> int:
 
 def file_ids(content: RevisionContent) -> tuple[str, ...]:
     """Return the ids of the secrets and configs that the content refers to."""
-    files = content.sources.files if content.sources is not None else ()
-    ids = {each.id for each in (*content.secrets, *content.configs)} | {each.source for each in files}
+    sources = content.sources or StackSources()
+    ids = {each.id for each in (*content.secrets, *content.configs)}
+    ids |= {*(each.source for each in sources.files), *sources.secret_variables.values()}
     return tuple(sorted(ids - {""}))
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import replace
 
-from manager.control.auth.rbac import Access
+from manager.control.auth.rbac import Access, stack_of
 from manager.control.desired import StillThere, with_login
 from manager.control.stacks import Builder, remove_unused_networks
+from manager.orchestrator.config_gc import versions
 from manager.planner import Transaction
 from manager.releases import content as contents
 from manager.releases import history, pre_deploy
@@ -16,10 +17,10 @@ from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
 from pyswarm.objects import Config, Network, Reason, Secret, Service, StackRevision, Volume
-from pyswarm.specs import STACK_LABEL, VERSION_OF_LABEL, SecretSpec, ServiceSpec
+from pyswarm.specs import STACK_LABEL, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
 from pyswarm.status.reasons import reason
-from pyswarm.status.revisions import recorded_stack, rollback_target
+from pyswarm.status.revisions import current, recorded_stack, rollback_target
 
 MAX_MESSAGE = 200
 """The most characters of a revision's commit and message."""
@@ -57,7 +58,7 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
     response = builder.deploy(tx, request)
     if request.dry_run:
         return response
-    content, response = _deployed(tx.view, request, response)
+    content, response = _deployed(tx.view, builder, request, response)
     if (same := _repeated(tx.view, builder, request, response, content)) is not None:
         return replace(response, stack_revision=_summary(same))
     revision = StackRevision(
@@ -86,17 +87,14 @@ def deploy(tx: Transaction, builder: Builder, request: DeployRequest, access: Ac
 
 
 def _with_kept_value(view: View, builder: Builder, spec: SecretSpec) -> SecretSpec:
-    """Replace the placeholder that an export writes for a secret's value with that value. It works only for the secret
-    that it was written for, so it cannot be used to copy another."""
+    """Replace the placeholder that an export writes for a secret's value with that value. It must be one that this
+    secret has had, so a placeholder cannot be used to copy another secret."""
     if not spec.data.startswith(KEPT_SECRET):
         return spec
     kept = view.get(Secret, spec.data.removeprefix(KEPT_SECRET).strip().decode(errors="replace"))
-    labels = kept.spec.labels if kept is not None else dict[str, str]()
-    if (
-        kept is None
-        or labels.get(VERSION_OF_LABEL, kept.spec.name) != spec.name
-        or labels.get(STACK_LABEL) != spec.labels.get(STACK_LABEL)
-    ):
+    stack = spec.labels.get(STACK_LABEL)
+    had = (builder.content(each) for each in versions(view, Secret, spec.name) if stack_of(each) == stack)
+    if kept is None or stack_of(kept) != stack or builder.content(kept) not in had:
         raise Invalid(
             f"secret {spec.name}: its file holds the placeholder that `stack export` writes, and this stack has no "
             "such secret: put the secret's value in the file"
@@ -116,13 +114,15 @@ def _refuse_during_pre_deploy(view: View, stack: str) -> None:
 
 
 def _deployed(
-    view: View, request: DeployRequest, response: DeployResponse
+    view: View, builder: Builder, request: DeployRequest, response: DeployResponse
 ) -> tuple[RevisionContent, DeployResponse]:
     """Return the content of the staged deploy, and its response with a warning if its files are too large to keep."""
     content, sources = (
         contents.snapshot(view, request.stack),
         contents.stored_sources(request, response.actions),
     )
+    if request.release.trigger == "image" and (last := current(view.revisions(request.stack))) is not None:
+        sources = contents.unpack(builder, last.content).sources  # the files name tags, so they still apply
     if sources is None or contents.size_of(sources) <= contents.MAX_SOURCES:
         return replace(content, sources=sources), response
     warning = (

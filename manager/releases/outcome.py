@@ -36,6 +36,11 @@ def has_converged(view: View, revision: StackRevision, now: float) -> bool:
     return all(each.verdict == "stable" for each in _progress(view, revision, _awaited(view, revision), now))
 
 
+def size(view: View, revision: StackRevision) -> int:
+    """Return the number of tasks that deciding the revision's outcome has to look at."""
+    return sum(len(view.tasks_of_service(each.id)) for each in _awaited(view, revision))
+
+
 def _awaited(view: View, revision: StackRevision) -> list[Service]:
     found = map(view.service_named, revision.services)
     return [each for each in found if each is not None and not each.pending_delete]
@@ -53,9 +58,9 @@ def _of_command(
         return None
     task = outcome.task or next((each.id for each in view.tasks_of_service(job.id)), "")
     failure = outcome.failure
-    if failure is not None and failure.argument("service") == job.spec.name:
-        failure = failure.causes[0]
-        failure = failure.causes[0] if failure.code == Code.NOT_RESTARTED else failure
+    if failure is not None and failure.argument("service") == job.spec.name:  # leave out the job's name
+        wrappers = (Code.SERVICE_FAILED, Code.NOT_RESTARTED)
+        failure = next((each for each in failure.walk() if each.code not in wrappers), failure)
     return Outcome(failure and reason(Code.PRE_DEPLOY_FAILED, failure, service=service), task)
 
 

@@ -13,7 +13,14 @@ from manager.control.stacks import Builder
 from manager.releases import content as contents
 from manager.releases.deploys import find
 from manager.state import View
-from pyswarm.api import KEPT_SECRET, GetRevisionRequest, GetRevisionResponse, NodeCommand, SourceFile
+from pyswarm.api import (
+    KEPT_SECRET,
+    GetRevisionRequest,
+    GetRevisionResponse,
+    NodeCommand,
+    SourceFile,
+    StackSources,
+)
 from pyswarm.api.node_commands import PruneImages, read
 from pyswarm.errors import NotFound, PermissionDenied
 from pyswarm.objects import Config, Secret, StackRevision
@@ -43,8 +50,7 @@ def revision(
     content = contents.unpack(builder, found.content) if found else contents.snapshot(view, stack)
     sources = content.sources if access.may("operator", stack) else None
     if sources is not None:
-        files = tuple(_with_data(view, builder, each, request.secrets) for each in sources.files)
-        sources = replace(sources, files=files)
+        sources = _with_payloads(view, builder, sources, request.secrets)
     configs = ((each, view.get(Config, each.id)) for each in content.configs)
     content = replace(
         content,
@@ -55,15 +61,25 @@ def revision(
     return GetRevisionResponse(revision=found and replace(found, content=b""), content=content)
 
 
-def _with_data(view: View, builder: Builder, file: SourceFile, secrets: bool) -> SourceFile:
-    if file.kind == "file":
-        return file
-    found = view.get(Secret, file.source) or view.get(Config, file.source)
-    if found is None:
-        return replace(file, kind="unused", source="")
-    if isinstance(found, Secret) and not secrets:
-        return replace(file, data=KEPT_SECRET + found.id.encode() + b"\n")
-    return replace(file, data=builder.content(found))
+def _with_payloads(view: View, builder: Builder, sources: StackSources, secrets: bool) -> StackSources:
+    """Fill in the data of the configs and secrets that the sources refer to. Without `secrets`, a secret's is a
+    placeholder. What has been removed is left out."""
+
+    def payload(id: str) -> bytes | None:
+        found = view.get(Secret, id) or view.get(Config, id)
+        if isinstance(found, Secret) and not secrets:
+            return KEPT_SECRET + id.encode()
+        return found and builder.content(found)
+
+    def filled(file: SourceFile) -> SourceFile:
+        data = file.data if file.kind == "file" else payload(file.source)
+        return replace(file, kind="unused", source="") if data is None else replace(file, data=data)
+
+    found = {key: payload(id) for key, id in sources.secret_variables.items()}
+    variables = {key: data.decode(errors="replace") for key, data in found.items() if data is not None}
+    return replace(
+        sources, files=tuple(map(filled, sources.files)), variables={**sources.variables, **variables}
+    )
 
 
 def keeping_images(view: View, command: NodeCommand) -> NodeCommand:

@@ -9,7 +9,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 from manager.control.auth.rbac import access_of
@@ -18,7 +18,7 @@ from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.planner import Transaction
 from manager.releases import content, deploys, history
-from manager.releases.outcome import Outcome, decide
+from manager.releases.outcome import Outcome, decide, size
 from manager.state import Changed, View
 from manager.store import Deposed
 from pyswarm.api import LogMessage, LogsRequest
@@ -33,10 +33,22 @@ log = logging.getLogger(__name__)
 
 PERIOD = 1.0
 """Seconds between checks of the revisions in progress."""
+TASKS_PER_SECOND = 2_000
+"""A stack with more tasks than this is checked less often, so that it cannot occupy the leader."""
 LOG_LINES, LOG_BYTES, LOG_TIMEOUT = 30, 4096, 5.0
 """How much of a task's log a revision keeps, and the seconds to wait for it."""
 
 Logs = Callable[[LogsRequest, Peer], AsyncIterator[LogMessage]]
+
+
+@dataclass(slots=True)
+class _Watch:
+    """What is kept in memory about one step of a revision."""
+
+    step: object
+    deadline: ProgressDeadline
+    next_check: float = 0.0
+    """On the monotonic clock."""
 
 
 class RevisionSupervisor:
@@ -46,8 +58,8 @@ class RevisionSupervisor:
         self._clock = clock
         self._logs = logs
         self._changed = asyncio.Event()
-        self._deadlines: dict[str, tuple[object, ProgressDeadline]] = {}
-        """For each stack with a revision in progress: the step that it is at, and that step's progress."""
+        self._watches: dict[str, _Watch] = {}
+        """By stack."""
 
     async def run(self) -> None:
         """Record the stacks that have no revision yet, then follow revisions until cancelled."""
@@ -58,7 +70,7 @@ class RevisionSupervisor:
             while True:
                 self._changed.clear()
                 stacks = await self._controller.read(_deploying)
-                self._deadlines = {name: each for name, each in self._deadlines.items() if name in stacks}
+                self._watches = {name: each for name, each in self._watches.items() if name in stacks}
                 await asyncio.gather(*(self._logged(stack, self.advance) for stack in stacks))
                 await (asyncio.sleep(PERIOD) if stacks else self._changed.wait())
         finally:
@@ -77,6 +89,8 @@ class RevisionSupervisor:
             raise
         except PyswarmError as error:
             log.warning("the history of stack %s could not be updated: %s", stack, error)
+        except Exception:
+            log.exception("the history of stack %s could not be updated", stack)
 
     async def _adopt(self, stack: str) -> None:
         def needed(view: View) -> bool:
@@ -99,10 +113,13 @@ class RevisionSupervisor:
         revision = next(filter(in_progress, view.revisions(stack)), None)
         if revision is None:
             return None
-        now = self._clock.now()
-        if stack not in self._deadlines or self._deadlines[stack][0] != _step(revision):
-            self._deadlines[stack] = _step(revision), ProgressDeadline(now)
-        outcome = decide(view, revision, now, self._deadlines[stack][1])
+        now, watch = self._clock.now(), self._watches.get(stack)
+        if watch is None or watch.step != _step(revision):
+            watch = self._watches[stack] = _Watch(_step(revision), ProgressDeadline(now))
+        if self._clock.monotonic() < watch.next_check:
+            return None
+        watch.next_check = self._clock.monotonic() + size(view, revision) // TASKS_PER_SECOND
+        outcome = decide(view, revision, now, watch.deadline)
         return outcome and (revision, outcome)
 
     def _conclude(self, decided: StackRevision, outcome: Outcome, output: str, tx: Transaction) -> None:

@@ -44,6 +44,9 @@ class StackSources(Message):
     variables: StrMap = field(default_factory=dict[str, str])
     """The variables of the deploying process that the files use."""
     files: tuple[SourceFile, ...] = ()
+    secret_variables: StrMap = field(default_factory=dict[str, str])
+    """The variables that are only the value of a secret, each with that secret as in `SourceFile.source`. Clients get
+    them among `variables`, with placeholders."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -58,7 +58,7 @@ def description(revision: StackRevision) -> str:
         return f"Rollback to {revision.restores}"
     if revision.trigger == "service":
         return "Changed " + ", ".join(name.removeprefix(f"{revision.stack}_") for name in revision.changed)
-    return revision.message or _TRIGGERS.get(revision.trigger, revision.trigger)
+    return revision.message or _TRIGGERS.get(revision.trigger, "Deploy")
 
 
 def short_commit(revision: StackRevision) -> str:

@@ -169,6 +169,22 @@ def test_an_export_deploys_the_same_stack_without_revealing_its_secret(swarm, pr
     assert (tmp_path / "all/project/key.txt").stat().st_mode & 0o077 == 0
 
 
+def test_no_secret_reaches_the_files_by_another_way(swarm, project, tmp_path, monkeypatch):
+    (project / "shared.txt").write_text("value of two secrets")
+    secrets = {"a": {"file": "shared.txt"}, "b": {"file": "shared.txt"}, "c": {"environment": "TOKEN"}}
+    write(project, {"web": service(secrets=list(secrets), command="echo $$ESCAPED")}, secrets=secrets)
+    monkeypatch.setenv("ESCAPED", "value that is not used")
+    for token in ("first value", "second value"):
+        monkeypatch.setenv("TOKEN", token)
+        swarm("stack", "deploy", "shop")
+    assert "value" not in swarm("stack", "diff", "shop").stdout
+    swarm("stack", "export", "-o", str(tmp_path / "out"), "shop")
+    files = {path.name: path.read_text() for path in (tmp_path / "out").iterdir()}
+    assert "value" not in str(files)
+    monkeypatch.setenv("TOKEN", files["variables.sh"].strip().partition("TOKEN=")[2])
+    assert "is up to date" in swarm("stack", "deploy", "-c", str(tmp_path / "out/compose.yml"), "shop").stdout
+
+
 def test_a_file_from_standard_input_is_kept(swarm, project):
     text = json.dumps({"services": {"web": service()}})
     swarm("stack", "deploy", "-c", "-", "shop", input=text)

@@ -140,3 +140,9 @@ async def test_an_image_prune_keeps_the_images_of_revisions(shop):
     asked = PruneImages(all=True, keep=("other",)).command("")
     sent = await shop.leader.controller.read(lambda view: reading.keeping_images(view, asked))
     assert json.loads(sent.args) == {"all": True, "keep": ["new", "other", IMAGE]}
+
+
+async def test_an_image_update_keeps_the_files(shop):
+    await shop.deploy(ROOT, "shop", service(image="new"), release=Release(trigger="image"))
+    found = await shop.api.get_revision(replace(FIRST, number=2), ROOT)
+    assert [each.name for each in found.content.sources.files] == [".env", "key.txt"]

@@ -52,7 +52,7 @@ export async function removeStack(name, count) {
   const volumes = cluster.all("volume").filter((each) => stackOf(each) === name).map(nameOf);
   const kept = volumes.length && ` These volumes are kept: ${volumes.join(", ")}.`;
   const yes = await confirm(`Remove the stack ${name}?`, {
-    text: `This removes ${plural(count, "service")} and the stack's networks, secrets and configs.${kept || ""}`,
+    text: `This removes ${plural(count, "service")} and the stack's networks, secrets, configs and history.${kept || ""}`,
     yes: "Remove",
     danger: true,
   });

@@ -1,10 +1,13 @@
 // The Deploy view: edit or drop a Compose file, see its errors, preview the changes, and follow the deploy.
 
 import { act, ask, socket } from "./api.js";
+import { summary, waves } from "./changes.js";
 import { h } from "./dom.js";
 import { composeFile, content, dropped } from "./dropped.js";
 import "./editor.js";
-import { fail } from "./notices.js";
+import { confirm, fail } from "./notices.js";
+import { linkTo, sentence } from "./parts.js";
+import { go } from "./router.js";
 import { View } from "./view.js";
 
 const EXAMPLE = `services:
@@ -14,10 +17,10 @@ const EXAMPLE = `services:
     deploy:
       replicas: 2
 `;
-const SIGNS = { create: ["+", "good"], update: ["~", "busy"], replace: ["±", "bad"], remove: ["−", "bad"], keep: ["!", "idle"] };
 
-// The draft is kept while the user visits other views.
-const draft = { stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), prune: false };
+// The draft is kept while the user visits other views. `deployed` is set if its files are those of a revision.
+const blank = () => ({ stack: "", resolve: true, main: "compose.yml", files: new Map([["compose.yml", ""]]), pool: new Map(), prune: false, atomic: false, deployed: null, edited: false });
+const draft = blank();
 
 customElements.define(
   "view-deploy",
@@ -33,10 +36,31 @@ customElements.define(
     #progress = null;
     #stream = null;
     #over = false;
+    #note = ""; // why the stack's deployed files are not shown
 
     opened() {
-      if (this.route.query.get("stack")) draft.stack = this.route.query.get("stack");
+      const stack = this.route.query.get("stack");
+      if (stack) this.#edit(stack, this.route.query.get("revision") ?? "");
       if (draft.files.get(draft.main)) this.#check();
+    }
+
+    /** Opens a stack's deployed files. A draft with changes that were not deployed is replaced only if the user agrees. */
+    async #edit(stack, revision) {
+      const resumed = draft.stack === stack && (!revision || revision === String(draft.deployed?.revision));
+      if (draft.edited && resumed) return;
+      if (draft.edited && !(await confirm(`Open the files of ${stack}?`, { text: "The changes in the editor that were not deployed are discarded.", yes: "Open" }))) return;
+      Object.assign(draft, blank(), { stack });
+      this.#open = draft.main;
+      this.#changed();
+      try {
+        const { main, files, ...deployed } = await ask("GET", `/api/stacks/${encodeURIComponent(stack)}/files?${new URLSearchParams({ revision })}`);
+        if (draft.edited || draft.stack !== stack) return;
+        Object.assign(draft, { main, files: new Map([[main, ""], ...Object.entries(files)]), deployed, resolve: false });
+        this.#open = main;
+      } catch (error) {
+        this.#note = error.message;
+      }
+      this.#changed();
     }
 
     closed() {
@@ -45,13 +69,14 @@ customElements.define(
     }
 
     get #body() {
-      return { stack: draft.stack, main: draft.main, files: Object.fromEntries(draft.files), prune: draft.prune, resolve: draft.resolve };
+      return { stack: draft.stack, main: draft.main, files: Object.fromEntries(draft.files), prune: draft.prune, resolve: draft.resolve, atomic: draft.atomic, origin: draft.deployed?.origin };
     }
 
     // ------------------------------------------------------------------------------ the files
 
     #write(name, text) {
       draft.files.set(name, text);
+      draft.edited = true;
       this.#changed();
     }
 
@@ -92,8 +117,10 @@ customElements.define(
       const found = await dropped(transfer);
       for (const [name, file] of found) draft.pool.set(name, file);
       const main = composeFile(found);
+      draft.edited = true;
       try {
         if (main) {
+          if (draft.deployed) Object.assign(draft, { files: new Map(), deployed: null });
           draft.files.delete(draft.main);
           draft.main = this.#open = main;
           draft.files.set(main, await content(found.get(main)));
@@ -129,6 +156,8 @@ customElements.define(
     #deploy = async () => {
       const done = await this.#ask("deploy", "/api/compose/deploy");
       if (!done) return;
+      draft.edited = false;
+      if (done.supervised) return go(linkTo.history(draft.stack));
       this.#done = done;
       this.#over = !done.services.length;
       if (done.services.length) this.#follow(done.services);
@@ -170,6 +199,7 @@ customElements.define(
             h("span", { class: "grow" }),
             h("label", { class: "button" }, "Choose files", h("input", { type: "file", multiple: true, class: "visually-hidden", onchange: (event) => this.#take(event.target) })),
           ),
+          h("p", { class: "muted", hidden: !this.#about }, sentence(this.#about)),
           h(
             "div",
             { class: "sheet-of-file" },
@@ -200,9 +230,17 @@ customElements.define(
           ),
           this.#choice("prune", "Remove services that are no longer in the file (prune)"),
           this.#choice("resolve", "Resolve image tags to their latest digests"),
+          this.#choice("atomic", "Roll the whole stack back if a service fails (atomic)"),
         ),
         h("section", { class: "stack plan", "aria-live": "polite" }, this.#done ? this.#going() : this.#planned()),
       );
+    }
+
+    get #about() {
+      if (!draft.deployed) return draft.edited ? "" : this.#note;
+      if (draft.deployed.secrets.includes(this.#open)) return "The value of a secret is never shown. Leave this placeholder to keep it, or replace it with a new value.";
+      const variables = Object.keys(draft.deployed.origin.variables);
+      return `These are the files of revision ${draft.deployed.revision}.${variables.length ? ` It also keeps the variables ${variables.map((name) => `\`${name}\``).join(", ")}.` : ""}`;
     }
 
     #choice(name, text) {
@@ -253,30 +291,14 @@ customElements.define(
     #planned() {
       const plan = this.#plan;
       if (!plan) return h("p", { class: "muted hint" }, "The preview appears here: what the deploy would create, update and remove, in order. Nothing changes until you confirm.");
-      const waves = plan.waves.map((wave) => wave.filter((change) => change.action !== "unchanged")).filter((wave) => wave.length);
-      const words = Object.entries(plan.counts).filter(([action, count]) => count && action !== "unchanged").map(([action, count]) => `${count} to ${action}`);
+      const changes = summary(plan);
       return [
-        h("h2", {}, waves.length ? `Changes: ${words.join(", ")}` : `${plan.stack} is up to date`),
+        h("h2", {}, changes ? `Changes: ${changes}` : `${plan.stack} is up to date`),
         plan.refused && h("p", { class: "refused" }, `This deploy would be rejected: ${plan.refused}`),
         plan.said.map((each) => h("p", { class: "warned" }, each)),
-        h(
-          "ol",
-          { class: "waves" },
-          waves.map((wave, i) => h("li", { key: `wave ${i}` }, h("h3", {}, i ? `Then` : "First"), h("ul", {}, wave.map((change) => this.#change(change))))),
-        ),
-        h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : waves.length ? `Deploy ${plan.stack}` : "Deploy anyway")),
+        waves(plan),
+        h("div", { class: "row" }, h("button", { class: "button primary", disabled: this.#busy !== "" || plan.refused !== "", onclick: this.#deploy }, this.#busy === "deploy" ? "Deploying …" : changes ? `Deploy ${plan.stack}` : "Deploy anyway")),
       ];
-    }
-
-    #change({ action, kind, name, reason, fields }) {
-      const [sign, state] = SIGNS[action];
-      return h(
-        "li",
-        { class: `change ${state}`, key: `${kind}/${name}` },
-        h("p", {}, h("span", { class: "sign", "aria-hidden": "true" }, sign), h("span", { class: "muted" }, `${action} ${kind} `), h("strong", { class: "break" }, name)),
-        reason && h("p", { class: "muted small" }, reason),
-        fields.length > 0 && h("dl", {}, fields.map((field) => [h("dt", {}, field.path), h("dd", {}, field.old !== null && h("del", {}, worded(field.old)), field.new !== null && h("ins", {}, worded(field.new)))])),
-      );
     }
 
     #going() {
@@ -302,12 +324,8 @@ customElements.define(
         failed && h("pre", { class: "failed" }, failed),
         (done ?? []).map((each) => h("p", { class: "muted" }, each)),
         h("details", {}, h("summary", {}, "Changes made"), h("pre", {}, actions.join("\n") || "No changes were needed.")),
-        h("div", { class: "row" }, h("a", { class: "button", href: `/stacks/${encodeURIComponent(draft.stack)}` }, "Show stack"), h("a", { class: "button", href: `/logs?of=${encodeURIComponent(draft.stack)}` }, "Show logs")),
+        h("div", { class: "row" }, h("a", { class: "button", href: `/stacks/${encodeURIComponent(draft.stack)}` }, "Show stack"), h("a", { class: "button", href: linkTo.history(draft.stack) }, "Show history"), h("a", { class: "button", href: `/logs?of=${encodeURIComponent(draft.stack)}` }, "Show logs")),
       ];
     }
   },
 );
-
-function worded(value) {
-  return typeof value === "string" ? value : JSON.stringify(value);
-}

@@ -236,6 +236,7 @@ export const linkTo = {
   node: (node) => `/nodes/${encodeURIComponent(nameOf(node))}`,
   task: (task) => `/tasks/${task.id}`,
   stack: (name) => `/stacks/${encodeURIComponent(name)}`,
+  history: (name) => `/history/${encodeURIComponent(name)}`,
   network: (network) => `/networks/${encodeURIComponent(network.spec.name)}`,
   volume: (volume) => `/volumes/${encodeURIComponent(volume.spec.name)}`,
 };

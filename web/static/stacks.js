@@ -63,7 +63,8 @@ customElements.define(
           h("h1", { class: "grow" }, name || "Without a stack"),
           name && h("a", { class: "button", href: `/?stack=${encodeURIComponent(name)}` }, icon("now"), "Show on nodes"),
           h("a", { class: "button", href: `/logs?of=${encodeURIComponent(name)}` }, icon("logs"), "Logs"),
-          may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Deploy"),
+          name && h("a", { class: "button", href: linkTo.history(name) }, icon("back"), "History"),
+          may("operator") && name && h("a", { class: "button", href: `/deploy?stack=${encodeURIComponent(name)}` }, icon("deploy"), "Edit"),
           may("operator") && name && h("button", { class: "button", onclick: () => removeStack(name, services.length).then((done) => done && go("/stacks")) }, icon("remove"), "Remove"),
         ),
         h(

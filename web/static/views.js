@@ -4,6 +4,7 @@
 export const views = [
   { path: "/", title: "Overview", icon: "now", tag: "view-now", module: "./now.js", css: true, menu: true, main: true, key: "n" },
   { path: "/stacks", title: "Stacks", icon: "stacks", tag: "view-stacks", module: "./stacks.js", menu: true, main: true, key: "s" },
+  { path: "/history", title: "History", icon: "stacks", tag: "view-history", module: "./history.js", css: true },
   { path: "/services", title: "Service", icon: "stacks", tag: "view-service", module: "./service.js" },
   { path: "/tasks", title: "Task", icon: "stacks", tag: "view-task", module: "./task.js" },
   { path: "/logs", title: "Logs", icon: "logs", tag: "view-logs", module: "./logs.js", menu: true, main: true, css: true, key: "l" },

@@ -1,0 +1,92 @@
+"""A stack's history in a browser: diffs, editing the deployed files, and rolling back.
+
+`SCREENSHOTS=DIR` saves a picture of each step.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect
+
+from tests.e2e.browser import looking
+from tests.unit.stack_releases import history, project, settled, specs, swarm
+
+__all__ = ["project", "swarm"]
+
+FILE = """services:
+  web:
+    image: app
+    environment: [{setting}]
+    volumes: ["./static:/static"]
+    secrets: [key]
+    configs: [site]
+    deploy:
+      update_config: {{monitor: 1ms}}
+secrets:
+  key: {{file: key.txt}}
+configs:
+  site: {{file: site.conf}}
+"""
+
+
+def check(page: Page, name: str) -> None:
+    found = Axe().run(page).response["violations"]
+    assert not [(each["id"], node["html"]) for each in found for node in each["nodes"]]
+    if directory := os.environ.get("SCREENSHOTS"):
+        page.screenshot(path=f"{directory}/{name}.png")
+
+
+def test_a_release_is_compared_edited_and_rolled_back(swarm, project, tmp_path):
+    def deploy(setting, config, code=0):
+        (project / "compose.yml").write_text(FILE.format(setting=setting))
+        (project / "site.conf").write_text(config)
+        swarm("stack", "deploy", "-m", f"<b>{setting}</b>", "shop", code=code)
+
+    (project / "key.txt").write_text("hunter2")
+    deploy("COLOUR=red", "listen 80;\nroot /static;\n")
+    first = specs(swarm)
+    deploy("CRASH=1", "listen 81;\nroot /static;\n<script>alert(1)</script>\n", code=1)
+    with looking({"PYSWARM_RUN_DIR": str(swarm.run_dir)}, tmp_path) as page:
+        expect(page.get_by_role("link", name="Stacks")).to_be_visible()
+        page.goto(re.sub(r"^(\w+://[^/]+).*", r"\1", page.url) + "/stacks/shop")
+        page.get_by_role("link", name="History").click()
+        revisions, changes = (
+            page.get_by_role("region", name="Revisions"),
+            page.get_by_role("region", name="Changes"),
+        )
+        expect(revisions.get_by_role("link").first).to_contain_text("Revision 2currentfailed<b>CRASH=1</b>")
+        expect(changes).to_contain_text("non-zero exit (3)")
+        expect(changes.locator(".added").last).to_have_text("+<script>alert(1)</script>")
+        check(page, "history")
+
+        page.get_by_role("link", name="Roll back", exact=True).click()
+        expect(changes.get_by_role("heading", level=2)).to_have_text(
+            "Roll back to revision 1: 1 to update, 1 to replace"
+        )
+        assert len(history(swarm)) == 2
+        check(page, "plan")
+        page.get_by_role("button", name="Roll back shop").click()
+        expect(revisions.get_by_role("link").first).to_contain_text("Revision 3currentsucceededRollback to 1")
+        assert specs(swarm) == first
+
+        page.get_by_role("link", name="Edit files").click()
+        expect(page.get_by_label("compose.yml")).to_have_value(FILE.format(setting="COLOUR=red"))
+        page.get_by_label("compose.yml").fill(FILE.format(setting="COLOUR=blue"))
+        page.get_by_role("button", name="key.txt", exact=True).click()
+        expect(page.get_by_role("textbox", name="key.txt")).to_have_value(re.compile("^pyswarm-kept-secret:"))
+        page.get_by_label("Roll the whole stack back").check()
+        page.get_by_role("button", name="Preview changes").click()
+        expect(page.locator(".plan dt")).to_have_text(["task.container.env.COLOUR"])
+        check(page, "edit")
+        page.get_by_role("button", name="Deploy shop").click()
+        expect(revisions.get_by_role("link").first).to_contain_text(
+            "Revision 4currentsucceededDeploy from the web UI"
+        )
+        expect(changes.locator(".added")).to_have_text(["+    environment: [COLOUR=blue]"])
+        page.set_viewport_size({"width": 390, "height": 800})
+        check(page, "phone")
+    settled(swarm, (1, "succeeded"), (2, "failed"), (3, "succeeded"), (4, "succeeded"))
+    assert swarm.objects(lambda view: [each.spec.data for each in view.secrets()]) == [b"hunter2"]

@@ -1,0 +1,56 @@
+"""The web UI's server and a stack's revisions. `tests/integration/test_page_history.py` has the browser's side."""
+
+from __future__ import annotations
+
+import asyncio
+
+from tests.unit.stack_releases import NODES, pinned, project, service, specs, write
+from tests.unit.web_page import page_over
+
+__all__ = ["project"]
+
+
+async def test_the_files_of_a_revision_load_as_they_did_on_the_command_line(tmp_path, project, monkeypatch):
+    (tmp_path / "prod.env").write_text("COLOUR=red\n")
+    (project / "more.yml").write_text("services: {web: {environment: ['COLOUR=$COLOUR', SIZE]}}")
+    (project / "logo.png").write_bytes(b"\x89PNG\xff")
+    web = service(image="app", volumes=["./static:/static"], configs=["logo"])
+    write(project, {"web": web, "tool": service(profiles=["tools"])}, configs={"logo": {"file": "logo.png"}})
+    monkeypatch.setenv("SIZE", "large")
+    async with page_over(tmp_path, *NODES, live=True) as page:
+        page.manager.played.answers["image.resolve"] = {"pinned": pinned(1), "created": 1.0}
+        options = ("-c", "compose.yml", "-c", "more.yml", "--env-file", "../prod.env", "--profile", "tools")
+        await asyncio.to_thread(page.manager, "stack", "deploy", "-d", *options, "shop")
+        before = specs(page.manager)
+        page.manager.played.answers["image.resolve"] = {"pinned": pinned(2), "created": 2.0}
+        monkeypatch.delenv("SIZE")
+        body = {
+            **await page("GET", "/api/stacks/shop/files"),
+            "stack": "shop",
+            "resolve": False,
+            "prune": True,
+        }
+        assert (await page("POST", "/api/compose/deploy", body))["actions"] == []
+        assert specs(page.manager) == before
+        assert len((await page("GET", "/api/stacks/shop/revisions"))["revisions"]) == 1
+
+        del body["files"]["project/logo.png"]  # still on this machine, where it must not be read
+        assert (await page("POST", "/api/compose/check", body))["missing"] == ["project/logo.png"]
+        body["files"]["project/more.yml"] = "services: {web: {colour: red}}"
+        assert (await page("POST", "/api/compose/check", body))["problems"][0]["file"] == "project/more.yml"
+        for origin in (
+            5,
+            {"root": "/"},
+            {**body["origin"], "compose_files": ["../x"]},
+            {**body["origin"], "variables": []},
+        ):
+            await page("POST", "/api/compose/check", {**body, "origin": origin}, status=400)
+
+
+async def test_revisions_that_do_not_exist_are_refused(tmp_path):
+    async with page_over(tmp_path, *NODES, live=True) as page:
+        assert (await page("GET", "/api/stacks/shop/revisions"))["revisions"] == []
+        await page("GET", "/api/stacks/shop/files", status=404)
+        await page("POST", "/api/stacks/shop/revisions/1/rollback", {}, status=404)
+        for number in ("0", "x", "9" * 30):
+            await page("GET", f"/api/stacks/shop/revisions/{number}/diff", status=400)

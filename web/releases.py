@@ -1,0 +1,152 @@
+"""A stack's history: its revisions, what each one changed, their files, and rollbacks."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+from typing import Any
+
+from aiohttp import web
+
+from pyswarm.api import RevisionContent, SourceFile
+from pyswarm.errors import Invalid, NotFound
+from pyswarm.objects import StackRevision
+from pyswarm.status.revisions import current, description, in_progress, rollback_target, short_commit
+from web.request import Call, Route, answer
+
+# `Any`: JSON.
+
+
+async def history(call: Call) -> web.StreamResponse:
+    """Return the revisions, newest first, with the numbers of the current one and of the default rollback target."""
+    revisions = await call.client.revisions(call.part("name"))
+    now, target = current(revisions), rollback_target(revisions)
+    return answer(
+        {
+            "revisions": [_serialize(each) for each in reversed(revisions)],
+            "current": now and now.number,
+            "target": target and target.number,
+        }
+    )
+
+
+def _serialize(revision: StackRevision) -> dict[str, Any]:
+    return {
+        "number": revision.number,
+        "state": revision.state,
+        "going": in_progress(revision),
+        "applied": bool(revision.applied_at),
+        "started_at": revision.started_at,
+        "author": revision.author,
+        "commit": short_commit(revision),
+        "description": description(revision),
+        "error": str(revision.reason or ""),
+        "output": revision.output,
+        "rolled_back_by": revision.rolled_back_by,
+        "rollback_refusal": str(revision.rollback_refusal or ""),
+        "has_files": revision.has_sources,
+        "images": revision.images,
+    }
+
+
+def _number(value: object) -> int:
+    text = str(value)
+    if not (text.isascii() and text.isdecimal() and len(text) < 18 and int(text)):
+        raise Invalid(f"{value!r} is not a revision number")
+    return int(text)
+
+
+async def diff(call: Call) -> web.StreamResponse:
+    """Return what a revision changed since the revision `from`, by default the one that ran before it."""
+    name, number = call.part("name"), _number(call.part("number"))
+    new = (await call.client.revision(name, number)).content
+    if call.text("from"):
+        first = _number(call.text("from"))
+    else:
+        before = current([each for each in await call.client.revisions(name) if each.number < number])
+        first = before.number if before is not None else 0
+    old = (await call.client.revision(name, first)).content if first else RevisionContent()
+    labels = f"revision {first}" if first else "nothing", f"revision {number}"
+    return answer({"from": first, **await _changes(name, old, new, labels)})
+
+
+async def _changes(
+    stack: str, old: RevisionContent, new: RevisionContent, labels: tuple[str, str]
+) -> dict[str, Any]:
+    from compose.plan import render_json
+    from compose.revisions import file_diffs, plan_inputs
+    from web import planner
+
+    plan = await planner.plan(*plan_inputs(stack, old, new))
+    diffs = await asyncio.to_thread(file_diffs, old, new, labels)
+    return {
+        **json.loads(render_json(plan)),
+        "files": [{"name": name, "lines": diffs[name][2:]} for name in diffs],
+    }
+
+
+async def rollback_plan(call: Call) -> web.StreamResponse:
+    """Return what a rollback to a revision would change. Raises the error with which it would be refused."""
+    from compose.revisions import restored
+
+    name, number = call.part("name"), _number(call.part("number"))
+    await call.client.rollback_stack(name, number, dry_run=True)
+    running = (await call.client.revision(name)).content
+    wanted = restored(running, (await call.client.revision(name, number)).content)
+    return answer(await _changes(name, running, wanted, ("running", f"revision {number}")))
+
+
+async def rollback(call: Call) -> web.StreamResponse:
+    done = await call.client.rollback_stack(call.part("name"), _number(call.part("number")))
+    return answer({"revision": done.stack_revision and done.stack_revision.number, "warnings": done.warnings})
+
+
+async def files(call: Call) -> web.StreamResponse:
+    """Return the files of the `revision`, by default the current one, as `web.deploying.read` takes them back."""
+    name = call.part("name")
+    if call.text("revision"):
+        number = _number(call.text("revision"))
+    elif (now := current(await call.client.revisions(name))) is not None:
+        number = now.number
+    else:
+        raise NotFound(f"no such stack: {name}")
+    sources = (await call.client.revision(name, number)).content.sources
+    if sources is None or not sources.compose_files:
+        raise NotFound(
+            f"revision {number} of {name} was not deployed from files: `pyswarm stack export {name}` writes a "
+            "Compose file for it"
+        )
+    origin = {
+        "root": sources.root,
+        "directory": sources.directory,
+        "compose_files": sources.compose_files,
+        "env_files": sources.env_files,
+        "profiles": sources.profiles,
+        "variables": dict(sources.variables),
+    }
+    return answer(
+        {
+            "revision": number,
+            "main": sources.compose_files[0],
+            "files": {each.name: _content(each) for each in sources.files},
+            "secrets": [each.name for each in sources.files if each.kind == "secret"],
+            "origin": origin,
+        }
+    )
+
+
+def _content(file: SourceFile) -> str | dict[str, str]:
+    try:
+        return file.data.decode()
+    except UnicodeDecodeError:
+        return {"base64": base64.b64encode(file.data).decode()}
+
+
+ROUTES = (
+    Route("GET", "/api/stacks/{name}/revisions", history),
+    Route("GET", "/api/stacks/{name}/revisions/{number}/diff", diff),
+    Route("GET", "/api/stacks/{name}/revisions/{number}/rollback", rollback_plan, needs="operator"),
+    Route("POST", "/api/stacks/{name}/revisions/{number}/rollback", rollback, needs="operator"),
+    Route("GET", "/api/stacks/{name}/files", files, needs="operator"),
+)

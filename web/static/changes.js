@@ -1,0 +1,39 @@
+// Shows a plan and the differences between files, for the Deploy and History views.
+
+import { h } from "./dom.js";
+
+const SIGNS = { create: ["+", "good"], update: ["~", "busy"], replace: ["±", "bad"], remove: ["−", "bad"], keep: ["!", "idle"] };
+const LINES = { "+": "added", "-": "removed", "@": "muted" };
+
+/** Returns a plan's changes in words, such as `1 to create, 2 to update`; "" if it has none. */
+export function summary(plan) {
+  return Object.entries(plan.counts).filter(([action, count]) => count && action !== "unchanged").map(([action, count]) => `${count} to ${action}`).join(", ");
+}
+
+/** A plan's changes, in the order in which they are made. */
+export function waves(plan) {
+  const found = plan.waves.map((wave) => wave.filter((each) => each.action !== "unchanged")).filter((wave) => wave.length);
+  return h("ol", { class: "waves" }, found.map((wave, i) => h("li", { key: `wave ${i}` }, h("h3", {}, i ? "Then" : "First"), h("ul", {}, wave.map(change)))));
+}
+
+function change({ action, kind, name, reason, fields }) {
+  const [sign, state] = SIGNS[action];
+  return h(
+    "li",
+    { class: `change ${state}`, key: `${kind}/${name}` },
+    h("p", {}, h("span", { class: "sign", "aria-hidden": "true" }, sign), h("span", { class: "muted" }, `${action} ${kind} `), h("strong", { class: "break" }, name)),
+    reason && h("p", { class: "muted small" }, reason),
+    fields.length > 0 && h("dl", {}, fields.map((field) => [h("dt", {}, field.path), h("dd", {}, field.old !== null && h("del", {}, worded(field.old)), field.new !== null && h("ins", {}, worded(field.new)))])),
+  );
+}
+
+function worded(value) {
+  return typeof value === "string" ? value : JSON.stringify(value);
+}
+
+/** One unified diff for each of the `{name, lines}`. */
+export function fileDiffs(files) {
+  return files.map(({ name, lines }) =>
+    h("figure", { class: "file-diff", key: `file ${name}` }, h("figcaption", { class: "break" }, name), h("pre", {}, lines.map((line) => h("span", { class: LINES[line[0]] }, line)))),
+  );
+}

@@ -1,0 +1,197 @@
+// The History view: a stack's revisions, what each one changed, and rolling back to one after seeing the plan.
+
+import { act, ask } from "./api.js";
+import { fileDiffs, summary, waves } from "./changes.js";
+import { h } from "./dom.js";
+import { icon } from "./icons.js";
+import { say } from "./notices.js";
+import { badge, empty, linkTo, sentence, since } from "./parts.js";
+import { go, title } from "./router.js";
+import { may } from "./session.js";
+import { View } from "./view.js";
+
+const STATES = {
+  pre_deploy: { tone: "busy", word: "running pre_deploy" },
+  deploying: { tone: "busy", word: "deploying" },
+  succeeded: { tone: "good", word: "succeeded" },
+  failed: { tone: "bad", word: "failed" },
+  superseded: { tone: "idle", word: "superseded" },
+};
+const WHILE_GOING = 1000; // milliseconds between reloads of the list
+const OTHERWISE = 5000;
+
+// The address is /history/STACK[/REVISION]. `?rollback` shows the plan of a rollback, and `?from=N` another comparison.
+customElements.define(
+  "view-history",
+  class extends View {
+    ticks = true;
+    #history = null; // {stack, revisions, current, target}
+    #error = "";
+    #timer = 0;
+    #changes = { path: "" }; // the request that was made last, and its `found` or `error`
+    #busy = false;
+
+    get #stack() {
+      return this.route.parts[0] ?? "";
+    }
+
+    get #api() {
+      return `/api/stacks/${encodeURIComponent(this.#stack)}/revisions`;
+    }
+
+    get #chosen() {
+      const { revisions } = this.#history;
+      return this.route.parts[1] ? revisions.find((each) => String(each.number) === this.route.parts[1]) : revisions[0];
+    }
+
+    get #rollingBack() {
+      return this.route.query.has("rollback") && may("operator");
+    }
+
+    opened() {
+      this.#load();
+    }
+
+    closed() {
+      clearTimeout(this.#timer);
+    }
+
+    routeChanged(route) {
+      super.routeChanged(route);
+      this.#load();
+    }
+
+    async #load() {
+      const stack = this.#stack;
+      try {
+        const found = stack ? await ask("GET", this.#api) : { revisions: [] };
+        if (stack !== this.#stack) return;
+        this.#history = { stack, ...found };
+        this.#error = "";
+        this.#loadChanges();
+      } catch (error) {
+        this.#error = error.message;
+      }
+      this.update();
+      clearTimeout(this.#timer);
+      if (this.isConnected) this.#timer = setTimeout(() => this.#load(), this.#history?.revisions[0]?.going ? WHILE_GOING : OTHERWISE);
+    }
+
+    /** Fetches the chosen revision's changes. A rollback's plan is fetched again once another revision is current. */
+    async #loadChanges() {
+      const chosen = this.#chosen;
+      if (!chosen) return;
+      const what = this.#rollingBack ? `rollback?current=${this.#history.current}` : `diff?${new URLSearchParams({ from: this.route.query.get("from") ?? "" })}`;
+      const path = `${this.#api}/${chosen.number}/${what}`;
+      if (path === this.#changes.path && !this.#changes.error) return;
+      const changes = (this.#changes = path === this.#changes.path ? this.#changes : { path });
+      try {
+        changes.found = await ask("GET", path);
+        changes.error = "";
+      } catch (error) {
+        changes.error = error.message;
+      }
+      this.update();
+    }
+
+    async #rollBack(number) {
+      this.#busy = true;
+      this.update();
+      const done = await act("POST", `${this.#api}/${number}/rollback`, {}, `Rolling ${this.#stack} back to revision ${number}.`);
+      this.#busy = false;
+      for (const warning of done?.warnings ?? []) say(warning);
+      if (done) go(this.#link());
+      this.update();
+    }
+
+    #link(number = "", query = "") {
+      return `${linkTo.history(this.#stack)}${number && `/${number}`}${query}`;
+    }
+
+    // ------------------------------------------------------------------------------ rendering
+
+    render() {
+      const name = this.#stack;
+      const history = this.#history?.stack === name ? this.#history : null;
+      title(`History of ${name}`);
+      return [
+        h(
+          "div",
+          { class: "row title" },
+          h("h1", { class: "grow" }, `History of ${name}`),
+          h("a", { class: "button", href: linkTo.stack(name) }, icon("stacks"), "Show stack"),
+          may("operator") && history?.target && h("a", { class: "button", href: this.#link(history.target, "?rollback") }, icon("back"), "Roll back"),
+        ),
+        this.#error && h("p", { class: "refused", role: "alert" }, this.#error),
+        history && (history.revisions.length ? h("div", { class: "columns" }, this.#list(history), this.#details(history)) : empty(`The stack ${name} has no history.`, h("p", {}, h("a", { href: "/stacks" }, "All stacks")))),
+      ];
+    }
+
+    #list({ revisions, current }) {
+      const item = (each) =>
+        h(
+          "li",
+          { key: each.number },
+          h(
+            "a",
+            { href: this.#link(each.number), "aria-current": each === this.#chosen ? "true" : undefined },
+            h("span", { class: "row" }, h("strong", {}, `Revision ${each.number}`), each.number === current && h("span", { class: "muted small" }, "current"), h("span", { class: "grow" }), badge(STATES[each.state] ?? { tone: "idle", word: each.state })),
+            h("span", { class: "break" }, each.description),
+            h("span", { class: "muted small break" }, since(each.started_at), " ago", each.author && ` by ${each.author}`, each.commit && [" · ", h("code", {}, each.commit)]),
+          ),
+        );
+      return h("section", { class: "card", "aria-label": "Revisions" }, h("ol", { class: "revisions" }, revisions.map(item)));
+    }
+
+    #details(history) {
+      const chosen = this.#chosen;
+      if (!chosen) return h("section", { class: "card" }, h("p", {}, `Revision ${this.route.parts[1]} is not in the history.`));
+      const { found, error } = this.#changes;
+      const changes = error ? h("p", { class: "refused" }, sentence(error)) : found ? [fileDiffs(found.files), summary(found) ? waves(found) : h("p", { class: "muted" }, "No service, config or secret differs.")] : h("p", { class: "muted" }, "Comparing …");
+      return h("section", { class: "card stack", "aria-label": "Changes" }, this.#rollingBack ? this.#plan(chosen, changes) : this.#revision(chosen, history, changes));
+    }
+
+    #plan({ number }, changes) {
+      const { found, error } = this.#changes;
+      return [
+        h("h2", {}, `Roll back to revision ${number}${found && summary(found) ? `: ${summary(found)}` : ""}`),
+        h("p", { class: "muted" }, "Services, configs and secrets are restored in one step. Volumes and their data are not touched."),
+        changes,
+        h(
+          "div",
+          { class: "row", key: "confirm" },
+          h("button", { class: "button primary", disabled: this.#busy || !found || Boolean(error), onclick: () => this.#rollBack(number) }, this.#busy ? "Rolling back …" : `Roll back ${this.#stack}`),
+          h("a", { class: "button", href: this.#link(number) }, "Cancel"),
+        ),
+      ];
+    }
+
+    #revision(chosen, { revisions, current }, changes) {
+      const { number } = chosen;
+      const from = this.#changes.found?.from;
+      const others = revisions.filter((each) => each !== chosen);
+      return [
+        h(
+          "div",
+          { class: "row" },
+          h("h2", { class: "grow" }, `Revision ${number}`),
+          may("operator") && chosen.has_files && h("a", { class: "button", href: `/deploy?${new URLSearchParams({ stack: this.#stack, revision: number })}` }, icon("deploy"), "Edit files"),
+          may("operator") && chosen.applied && number !== current && h("a", { class: "button", href: this.#link(number, "?rollback") }, icon("back"), "Roll back to this"),
+        ),
+        chosen.error && h("p", { class: "refused" }, chosen.error, !chosen.applied && ". No service was changed."),
+        chosen.rolled_back_by > 0 && h("p", {}, `It was rolled back automatically by revision ${chosen.rolled_back_by}.`),
+        chosen.rollback_refusal && h("p", { class: "warned" }, "It was not rolled back: ", sentence(chosen.rollback_refusal)),
+        chosen.output && h("figure", { class: "file-diff", key: "output" }, h("figcaption", {}, "Last log lines"), h("pre", {}, chosen.output)),
+        others.length > 0 &&
+          from !== undefined &&
+          h(
+            "label",
+            { class: "row", key: "from" },
+            "Changes since",
+            h("select", { value: String(from), onchange: (event) => go(this.#link(number, event.target.value === "0" ? "" : `?from=${event.target.value}`)) }, !from && h("option", { value: "0" }, "nothing"), others.map((each) => h("option", { key: each.number, value: String(each.number) }, `revision ${each.number}`))),
+          ),
+        changes,
+      ];
+    }
+  },
+);
