@@ -9,7 +9,6 @@ have no replicas, so that the managers are measured and not the containers. The 
 from __future__ import annotations
 
 import argparse
-import asyncio
 import json
 import os
 import random
@@ -18,10 +17,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from benchmarks.command import cost
-from cli.releases.directory import deploy_directory
+from compose.deployment import request_of, specs_of
+from compose.load import load_project
+from compose.sources import Recorder
 from pyswarm.api import Release
 from pyswarm.client import Client
 from pyswarm.remote import releases
@@ -58,10 +60,12 @@ async def deploy(
 ) -> None:
     for revision in range(1, revisions + 1):
         write(directory, revision, replicas)
+        recorder = Recorder()
+        project = load_project([directory / "compose.yml"], environ={}, disk=recorder)
         for stack in stacks:
-            await deploy_directory(
-                client, stack, directory, ["compose.yml"], Release(), lambda _: asyncio.sleep(0)
-            )
+            specs = specs_of(project, stack)
+            release = Release(sources=recorder.sources(project, specs, {}))
+            await client.deploy(replace(request_of(specs, resolve_image="changed"), release=release))
             assert (await releases.outcome(client, stack, revision)).state == "succeeded"
 
 

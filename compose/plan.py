@@ -78,6 +78,8 @@ class Version:
     """Name of the object that services would refer to."""
     id: str = ""
     """The id of an existing object, or a provisional id for one that would be created."""
+    stored: bool = False
+    """Whether it is a revision's, and so exists already."""
 
 
 Versions = Mapping[Key, Version]
@@ -296,7 +298,7 @@ def _version_change(kind: Kind, spec: Spec, version: Version, objects: Sequence[
         id=latest.id,
         fields=(FieldChange(path="data", old=_content(latest.spec), new=_content(spec)),),
         spec=spec,
-        reason=f"as {version.name}: a {kind} is immutable, so a new one is created",
+        reason="" if version.stored else f"as {version.name}: a {kind} is immutable, so a new one is created",
     )
 
 

@@ -37,7 +37,7 @@ def plan_inputs(
     versions: dict[Key, Version] = {}
     for each in (*new.secrets, *new.configs):
         kind = "secret" if isinstance(each, Secret) else "config"
-        versions[kind, declared_name(each.spec)] = Version(name=each.spec.name, id=each.id)
+        versions[kind, declared_name(each.spec)] = Version(name=each.spec.name, id=each.id, stored=True)
     desired = StackSpecs(
         stack=stack,
         services=tuple(_with_declared_names(spec, new) for spec in new.services),

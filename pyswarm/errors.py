@@ -148,7 +148,7 @@ def named(name: str, text: str, kind: str = "") -> PyswarmError:
     return (_BY_NAME.get(kind) or _BY_NAME.get(name, PyswarmError))(text)
 
 
-CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE, UNAUTHENTICATED = 1, 4, 14, 16
+CANCELLED, DEADLINE_EXCEEDED, UNIMPLEMENTED, UNAVAILABLE, UNAUTHENTICATED = 1, 4, 12, 14, 16
 """The status codes that gRPC itself produces."""
 
 
@@ -158,6 +158,10 @@ def of_status(code: int, text: str, name: str = "", kind: str = "") -> PyswarmEr
         return named(name, text, kind)
     if code == DEADLINE_EXCEEDED:
         return Unavailable("the request timed out: the other side is overloaded or unreachable, try again")
+    if code == UNIMPLEMENTED:
+        return PyswarmError(
+            f"the other side does not know this request ({text}): run `pyswarm upgrade` first"
+        )
     if code in (UNAVAILABLE, CANCELLED):
         return Unavailable(text)
     return PermissionDenied(text) if code == UNAUTHENTICATED else PyswarmError(text)

@@ -78,7 +78,7 @@ function frame() {
     h("a", { class: "brand", href: "/", "aria-label": "pyswarm overview" }, h("span", { class: "mark", "aria-hidden": "true" }), h("span", {}, "pyswarm")),
     h("span", { class: "who cluster cut", title: `Cluster ${session.cluster.id}` }, clusterName()),
     h("span", { class: "grow" }),
-    h("button", { class: "search", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
+    h("button", { class: "search", "aria-label": "Find", onclick: find, "aria-keyshortcuts": "/" }, icon("find"), h("span", {}, "Find"), h("kbd", { "aria-hidden": "true" }, "/")),
     h("button", { class: "round", onclick: turn, "aria-label": isDark() ? "Light theme" : "Dark theme", title: isDark() ? "Light theme" : "Dark theme" }, icon(isDark() ? "sun" : "moon")),
     h("span", { class: "who cut", title: `Signed in as ${session.person.name} (${session.person.role})` }, session.person.name),
     session.auth === "password" &&

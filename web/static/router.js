@@ -40,6 +40,7 @@ export async function show() {
   }
   try {
     if (next.view.css) style(next.view.module.replace(/^\.\/(.*)\.js$/, "/static/$1.css"));
+    if (next.view.shares) style(`/static/${next.view.shares}.css`);
     await load(next.view.module);
   } catch (error) {
     fail(`This view could not be loaded: ${error.message}`);
