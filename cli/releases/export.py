@@ -13,7 +13,7 @@ from cli.app import connected, warn
 from cli.commands.stack import stack_argument
 from cli.lazy import GoCommand
 from cli.releases.history import REVISION, history_of
-from pyswarm.api import StackSources
+from pyswarm.api import KEPT_SECRET, StackSources
 from pyswarm.errors import Invalid, PermissionDenied
 from pyswarm.status.revisions import current
 
@@ -53,11 +53,16 @@ async def export(client: Client, name: str, number: int | None, output: Path | N
             f"the files of stack {name} may hold passwords: they need the operator role for it"
         )
     if sources is None:
-        raise Invalid(f"revision {found.revision.number} of stack {name} was not deployed from files")
+        from cli.releases.generated import sources_of
+
+        sources, losses = sources_of(name, found.content)
+        warn(f"note: revision {found.revision.number} has no files, so this one is made from its specs")
+        for text in losses:
+            warn(f"warning: {text}")
     if output is None:
         _print(sources)
     else:
-        _save(name, sources, output, secrets)
+        _save(name, sources, output)
 
 
 def _print(sources: StackSources) -> None:
@@ -70,7 +75,7 @@ def _print(sources: StackSources) -> None:
         warn(f"note: the revision also has {', '.join(others)}: use --output DIR to get everything")
 
 
-def _save(stack: str, sources: StackSources, output: Path, secrets: bool) -> None:
+def _save(stack: str, sources: StackSources, output: Path) -> None:
     if output.exists() and any(output.iterdir()):
         raise Invalid(f"{output} is not empty: export into a new directory")
     files = {file.name: file.data for file in sources.files if file.kind != "unused"}
@@ -91,7 +96,7 @@ def _save(stack: str, sources: StackSources, output: Path, secrets: bool) -> Non
     for file in sources.files:
         if file.kind == "unused":
             warn(f"warning: {file.name} was not kept: no secret or config in the cluster has its data")
-        elif file.kind == "secret" and not secrets:
+        elif file.data.startswith(KEPT_SECRET):
             warn(f"note: {file.name} holds a placeholder, with which this stack keeps the secret's value")
     warn(f"To deploy these files, run in {output}:\n  {_command(stack, sources)}")
 

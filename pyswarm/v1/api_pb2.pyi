@@ -354,8 +354,15 @@ class SourceFile(_message.Message):
     def __init__(self, name: _Optional[str] = ..., kind: _Optional[str] = ..., data: _Optional[bytes] = ..., source: _Optional[str] = ...) -> None: ...
 
 class StackSources(_message.Message):
-    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files")
+    __slots__ = ("root", "directory", "compose_files", "env_files", "profiles", "variables", "files", "secret_variables")
     class VariablesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class SecretVariablesEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
         VALUE_FIELD_NUMBER: _ClassVar[int]
@@ -369,6 +376,7 @@ class StackSources(_message.Message):
     PROFILES_FIELD_NUMBER: _ClassVar[int]
     VARIABLES_FIELD_NUMBER: _ClassVar[int]
     FILES_FIELD_NUMBER: _ClassVar[int]
+    SECRET_VARIABLES_FIELD_NUMBER: _ClassVar[int]
     root: str
     directory: str
     compose_files: _containers.RepeatedScalarFieldContainer[str]
@@ -376,7 +384,8 @@ class StackSources(_message.Message):
     profiles: _containers.RepeatedScalarFieldContainer[str]
     variables: _containers.ScalarMap[str, str]
     files: _containers.RepeatedCompositeFieldContainer[SourceFile]
-    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ...) -> None: ...
+    secret_variables: _containers.ScalarMap[str, str]
+    def __init__(self, root: _Optional[str] = ..., directory: _Optional[str] = ..., compose_files: _Optional[_Iterable[str]] = ..., env_files: _Optional[_Iterable[str]] = ..., profiles: _Optional[_Iterable[str]] = ..., variables: _Optional[_Mapping[str, str]] = ..., files: _Optional[_Iterable[_Union[SourceFile, _Mapping]]] = ..., secret_variables: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class Release(_message.Message):
     __slots__ = ("trigger", "commit", "message", "sources", "atomic", "timeout", "git_attempt")

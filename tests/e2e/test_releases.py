@@ -138,3 +138,5 @@ def test_a_deploy_by_dockers_client_can_be_rolled_back(cluster: Cluster, command
     cluster.cli("stack", "rollback", "rel")
     for name in ("rel_a", "rel_b"):
         assert [task.spec.container.args for task in cluster.running(name)] == [("sleep", "1001")]
+    exported = cluster.run_cli("stack", "export", "rel")
+    assert exported.stdout.count('"1001"') == 2 and "warning" not in exported.stderr, exported

@@ -185,6 +185,39 @@ def test_no_secret_reaches_the_files_by_another_way(swarm, project, tmp_path, mo
     assert "is up to date" in swarm("stack", "deploy", "-c", str(tmp_path / "out/compose.yml"), "shop").stdout
 
 
+def test_a_revision_without_files_is_exported_from_its_specs(swarm, project, tmp_path):
+    swarm("secret", "create", "outside", "-", input="x")
+    db = service(
+        volumes=["data:/data", "/srv:/srv:ro"],
+        networks={"back": {"aliases": ["database"]}},
+        secrets=[{"source": "outside", "target": "password", "mode": 0o400}],
+        command=["sh", "-c", "echo $$HOME"],
+        shm_size="1g",
+    )
+    (project / "key.txt").write_text("hunter2")
+    (project / "site.conf").write_text("listen 80")
+    write(
+        project,
+        {"db": db, "web": service(depends_on=["db"], secrets=["key"], configs=["site"], environment=["A=1"])},
+        networks={"back": {"internal": True}},
+        volumes={"data": {}},
+        secrets={"key": {"file": "key.txt"}, "outside": {"external": True}},
+        configs={"site": {"file": "site.conf"}},
+    )
+    swarm("stack", "deploy", "-d", "shop")
+    swarm("service", "update", "-d", "--env-add", "B=2", "shop_web")
+    said = swarm("stack", "export", "-o", str(tmp_path / "out"), "shop").stderr
+    assert [line for line in said.splitlines() if line.startswith("warning")] == [
+        "warning: service shop_db: the file lacks task.container.shm_size"
+    ]
+    plan = swarm("stack", "plan", "-c", str(tmp_path / "out/compose.yml"), "shop").stdout
+    assert plan.splitlines() == [
+        "~ service shop_db",
+        "    task.container.shm_size: 1073741824 -> 0",
+        "shop: 1 to update, 6 unchanged",
+    ]
+
+
 def test_a_file_from_standard_input_is_kept(swarm, project):
     text = json.dumps({"services": {"web": service()}})
     swarm("stack", "deploy", "-c", "-", "shop", input=text)

@@ -1,0 +1,180 @@
+"""Writes a Compose file for a revision that has no files, such as one that Docker's client deployed."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from cli.migration import swarm_file
+from cli.migration.swarm_file import Entry, present
+from compose.deployment import specs_of
+from compose.errors import ComposeErrors
+from compose.load import load_project
+from compose.plan import FieldChange, plan_stack
+from compose.revisions import declared_name, plan_inputs
+from compose.start import MemoryDisk
+from engine_api.structs.services import service_spec_json
+from pyswarm.api import KEPT_SECRET, RevisionContent, SourceFile, StackSources
+from pyswarm.docker.gotemplate import to_json
+from pyswarm.objects import Config, Secret
+from pyswarm.specs import (
+    IMAGE_LABEL,
+    STACK_LABEL,
+    VERSION_OF_LABEL,
+    FileReference,
+    Mount,
+    NetworkAttachmentSpec,
+    ServiceSpec,
+)
+
+MAIN = "compose.yml"
+_IMPLIED: dict[str, object] = {
+    "task.container.stop_grace_period": 10.0,
+    "task.container.isolation": "default",
+    "task.restart.delay": 5.0,
+    "update.monitor": 5.0,
+    "rollback.monitor": 5.0,
+}
+"""Defaults that Docker's client spells out and the file leaves out."""
+_BOOKKEEPING = ("asked", f"labels.{IMAGE_LABEL}", "task.placement.platforms")
+
+
+def sources_of(stack: str, content: RevisionContent) -> tuple[StackSources, list[str]]:
+    """Return files that describe the content, and a warning for each service of which they lack settings."""
+    writer = _Writer(stack, content)
+    text = swarm_file.render(writer.document(), [f"Made from the specs of the stack {stack}."])
+    files = (SourceFile(name=MAIN, data=text.encode()), *writer.files.values())
+    return StackSources(compose_files=(MAIN,), files=files), _losses(stack, content, files)
+
+
+def _losses(stack: str, content: RevisionContent, files: Sequence[SourceFile]) -> list[str]:
+    """Load the files again, and name the settings that did not come back."""
+    disk = MemoryDisk({f"/{stack}/{each.name}": each.data for each in files})
+    try:
+        specs = specs_of(
+            load_project([f"/{stack}/{MAIN}"], project_name="stack", environ={}, disk=disk), stack
+        )
+    except ComposeErrors as errors:
+        return [f"the file must be corrected before it can be deployed: {errors}"]
+    _, state, _, versions = plan_inputs(stack, content, content)
+    lost = (
+        (change, [each.path for each in change.fields if _is_lost(each)])
+        for change in plan_stack(specs, state, False, versions).changes
+    )
+    return [
+        f"{change.kind} {change.name}: the file lacks {', '.join(paths)}" for change, paths in lost if paths
+    ]
+
+
+def _is_lost(field: FieldChange) -> bool:
+    return bool(field.old) and field.path not in _BOOKKEEPING and _IMPLIED.get(field.path) != field.old
+
+
+class _Writer:
+    def __init__(self, stack: str, content: RevisionContent) -> None:
+        self._stack = stack
+        self._content = content
+        self._sections: dict[str, Entry] = {"networks": {}, "volumes": {}, "secrets": {}, "configs": {}}
+        self.files: dict[str, SourceFile] = {}
+
+    def document(self) -> Entry:
+        services = {self._key(spec.name): self._service(spec) for spec in self._content.services}
+        return present(services=services, **self._sections)
+
+    def _key(self, name: str) -> str:
+        return name.removeprefix(f"{self._stack}_")
+
+    def _declare(self, section: str, name: str, entry: Entry | None) -> str:
+        """Add a top-level object, which is external if it has no entry, and return its key."""
+        if entry is None:
+            self._sections[section][name] = {"external": True}
+            return name
+        key = self._key(name)
+        self._sections[section][key] = entry | present(name=name if key == name else "")
+        return key
+
+    def _service(self, spec: ServiceSpec) -> Entry:
+        """Convert the part that Swarm has as a migration does, and add the rest."""
+        docker = json.loads(to_json(service_spec_json(spec)))
+        container = spec.task.container
+        mounts = zip(
+            container.mounts, docker["TaskTemplate"]["ContainerSpec"].get("Mounts") or (), strict=True
+        )
+        networks = dict(self._network(each, spec) for each in spec.task.networks)
+        cron = spec.cron
+        extension = present(
+            schedule=cron
+            and present(cron=cron.schedule, time_zone=cron.time_zone, concurrency=cron.concurrency),
+            volumes_per_slot=spec.volumes_per_slot,
+            pre_deploy=list(spec.pre_deploy),
+        )
+        return swarm_file.service(docker) | present(
+            image=container.image,
+            privileged=container.privileged,
+            network_mode=container.network_mode.replace(f"service:{self._stack}_", "service:"),
+            networks=networks if any(networks.values()) else list(networks),
+            volumes=[swarm_file.mount(found, self._source(mount)) for mount, found in mounts],
+            secrets=[self._file("secrets", each, self._content.secrets) for each in container.secrets],
+            configs=[self._file("configs", each, self._content.configs) for each in container.configs],
+            depends_on={
+                self._key(each.service): {
+                    "condition": each.condition,
+                    "restart": each.restart,
+                    "required": each.required,
+                }
+                for each in spec.depends_on
+            },
+            **{"x-pyswarm": extension},
+        )
+
+    def _network(self, attachment: NetworkAttachmentSpec, service: ServiceSpec) -> tuple[str, Entry]:
+        own = next((each for each in self._content.networks if each.name == attachment.target), None)
+        entry = own and present(
+            driver_opts=dict(own.driver.options),
+            attachable=own.attachable,
+            internal=own.internal,
+            enable_ipv6=own.enable_ipv6,
+            ipam=present(config=[present(subnet=pool.subnet, gateway=pool.gateway) for pool in own.ipam]),
+            labels=_own_labels(own.labels),
+        )
+        aliases = [each for each in attachment.aliases if each != self._key(service.name)]
+        return self._declare("networks", attachment.target, entry), present(aliases=aliases)
+
+    def _source(self, mount: Mount) -> str:
+        if mount.type != "volume" or not mount.source:
+            return mount.source
+        if mount.volume_labels.get(STACK_LABEL) != self._stack:
+            return self._declare("volumes", mount.source, None)
+        options = dict(mount.volume_driver.options) if mount.volume_driver is not None else None
+        return self._declare(
+            "volumes", mount.source, present(driver_opts=options, labels=_own_labels(mount.volume_labels))
+        )
+
+    def _file(
+        self, section: str, reference: FileReference, versions: Sequence[Secret | Config]
+    ) -> str | Entry:
+        found = next((each for each in versions if each.id == reference.source_id), None)
+        if found is None or found.spec.labels.get(STACK_LABEL) != self._stack:
+            key = self._declare(section, reference.source_name, None)
+        else:
+            name = declared_name(found.spec)
+            file = SourceFile(name=f"{section}/{self._key(name)}", kind="config", data=found.spec.data)
+            if isinstance(found, Secret):
+                file = replace(file, kind="secret", data=KEPT_SECRET + found.id.encode() + b"\n")
+            self.files[file.name] = file
+            templating = found.spec.templating
+            entry = present(
+                file=file.name,
+                template_driver=templating and templating.name,
+                labels=_own_labels(found.spec.labels),
+            )
+            key = self._declare(section, name, entry)
+        target = reference.target or reference.source_name
+        return swarm_file.file_reference(
+            key, {"Name": target, "UID": reference.uid, "GID": reference.gid, "Mode": reference.mode}
+        )
+
+
+def _own_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in labels.items() if key not in (STACK_LABEL, VERSION_OF_LABEL)}
