@@ -55,6 +55,9 @@ test: deps-dev .venv/installed-dev ## Run all tests, including those with real c
 	$(BIN)/python -m pytest -m "(root or e2e or sim) and not alone" -n $(LANES) --dist loadfile $(ARGS)
 	$(BIN)/python -m pytest -m alone $(ARGS)
 
+test-gitops: deps-dev .venv/installed-dev ## Push good and bad commits and images to a lab that loses a machine, and count the notifications (as root)
+	PYSWARM_FULL=1 $(BIN)/python -m pytest -q tests/e2e/test_gitops.py $(ARGS)
+
 test-s3: deps-dev .venv/installed-dev ## Test volume backups to S3 against SeaweedFS; needs `weed` in PATH (as root)
 	PYSWARM_S3=1 $(BIN)/python -m pytest -q tests/e2e/test_backup_targets.py $(ARGS)
 

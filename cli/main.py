@@ -60,6 +60,7 @@ _ENTRIES = {
     "context": Entry("cli.commands.context:context", "Manage connections to clusters", _NOUNS),
     "swarm": Entry("cli.commands.swarm:swarm", "Manage the cluster: update, ca, init, join ...", _NOUNS),
     "lab": Entry("cli.commands.lab:lab", "Run a multi-node test cluster on this machine", _NOUNS),
+    "notification": Entry("cli.commands.notification:notification", "Manage notification channels", _NOUNS),
     "user": Entry("cli.commands.user:user", "Manage users and their roles", _NOUNS),
     "system": Entry(
         "cli.commands.system:system", "Show cluster-wide information and free disk space", _NOUNS

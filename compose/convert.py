@@ -225,6 +225,7 @@ class _Converter:
             rebalance=extra.rebalance,
             domains=tuple(convert_domains.route(each, service, self._secret_name) for each in extra.domains),
             pre_deploy=tuple(extra.pre_deploy or ()),
+            auto_update=extra.auto_update.every if extra.auto_update is not None else None,
         )
         update, rollback = (not (c and c.order) for c in (deploy.update_config, deploy.rollback_config))
         return overlapping_updates(spec, update=update, rollback=rollback)

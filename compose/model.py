@@ -375,6 +375,11 @@ class Schedule(Part, extensions=False):
     """How late a missed run may still start. Default: no limit."""
 
 
+class AutoUpdate(Part, extensions=False):
+    every = given(Duration(), 3600.0)
+    """The time between checks of the tag, at least `10s`."""
+
+
 class AutoscaleRule(Part, extensions=False):
     min = given(Int(low=0), 1)
     """The lowest number of replicas."""
@@ -463,6 +468,8 @@ class Pyswarm(Part, extensions=False):
     """The longest delay between restarts in a crash loop. Default: `5m`."""
     pre_deploy = maybe(COMMAND)
     """A command that `stack deploy` runs once with the new image, before it changes any service."""
+    auto_update = maybe(of(AutoUpdate))
+    """Deploys the image's tag again when it points to a new digest. Only in stacks."""
 
 
 class VolumeBackup(Part, extensions=False):

@@ -28,6 +28,8 @@ from manager.keys import trust
 from manager.keys.ca import Authority, CAService
 from manager.keys.sealer import Sealer
 from manager.leader_proxy import LeaderProxy
+from manager.notifications.delivery import Delivery
+from manager.notifications.watcher import Watcher
 from manager.orchestrator import Meter, reconcilers
 from manager.planner import Transaction
 from manager.raft.liveness import answering
@@ -173,6 +175,10 @@ async def lead(context: LeaderContext, leadership: Leadership) -> bool:
             group.create_task(certificates.run())
             group.create_task(control.supervisor.run())
             group.create_task(control.follower.run())
+            group.create_task(control.updater.run())
+            watcher = Watcher(controller, context.clock, dispatcher.proxies, control.supervisor.last_lines)
+            group.create_task(watcher.run())
+            group.create_task(Delivery(controller, context.clock, context.sealer.open).run())
             group.create_task(roles.run())
             controller.observe(lambda revision, changes: _roles_noticed(roles, changes))
             guard = Guard(control, controller, context.clock)

@@ -15,7 +15,9 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self, TypeVar, cast
 
 from pyswarm.api import (
+    AddChannelRequest,
     ChangeGitRequest,
+    ChannelRequest,
     ConnectGitRequest,
     CreateRequest,
     DeployRequest,
@@ -65,6 +67,7 @@ from pyswarm.api import (
 )
 from pyswarm.errors import Conflict, Invalid, PermissionDenied, Unavailable
 from pyswarm.objects import (
+    Channel,
     Cluster,
     Config,
     ContainerStats,
@@ -473,6 +476,22 @@ class Client:
     async def renew_certificate(self, host: str) -> None:
         """Start getting a new certificate for a host, regardless of its renewal time and back-off."""
         await self._stub.unary("Control.RenewCertificate", RenewCertificateRequest(host=host))
+
+    # ------------------------------------------------------------------------------ notifications
+
+    async def channels(self) -> tuple[Channel, ...]:
+        """Return the notification channels, without their URLs."""
+        return (await self._stub.unary("Control.Channels", Empty())).channels
+
+    async def add_channel(self, request: AddChannelRequest) -> None:
+        await self._stub.unary("Control.AddChannel", request, timeout=90)
+
+    async def remove_channel(self, name: str) -> None:
+        await self._stub.unary("Control.RemoveChannel", ChannelRequest(name=name))
+
+    async def test_channel(self, name: str) -> None:
+        """Have the leader send a test message. Raises an error if the channel does not take it."""
+        await self._stub.unary("Control.TestChannel", ChannelRequest(name=name), timeout=90)
 
     # ------------------------------------------------------------------------------ people
 

@@ -700,6 +700,8 @@ class StackRevision(Message):
     """The images that it needs, which are not pruned."""
     files: tuple[str, ...] = ()
     """The ids of the secrets and configs that it needs, which are not pruned."""
+    reported: bool = False
+    """Whether its outcome has been queued for the notification channels."""
     has_sources: bool = False
     """Whether its content includes the files that it was deployed from."""
     content: bytes = b""
@@ -762,6 +764,69 @@ class GitSource(Message):
     """The warnings about the files of `commit`."""
     trouble: str = ""
     """Why the last check failed, if a commit is not to blame. The next check tries again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImageWatch(Message):
+    """What `auto_update` remembers about a service, whose id it has."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    rejected: tuple[str, ...] = ()
+    """The pinned images that failed or were rolled back, oldest first. They are not tried again."""
+    trouble: str = ""
+    """Why its tag cannot be checked."""
+
+
+Topic = Literal["deploy", "deploy-failure", "service", "node", "disk", "backup", "certificate"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Notice(Message):
+    """One message to a notification channel."""
+
+    id: str = ""
+    at: float = 0.0
+    topic: Topic = "deploy"
+    stack: str = ""
+    level: Literal["failure", "warning", "success", "info"] = "failure"
+    title: str = ""
+    body: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Channel(Message):
+    """A destination of notifications. Its id is its name. See `manager.notifications`."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    added_at: float = 0.0
+    url: bytes = b""
+    """Encrypted. Empty in every API response."""
+    service: str = ""
+    """The kind of destination, as Apprise names it."""
+    topics: tuple[Topic, ...] = ()
+    stacks: tuple[str, ...] = ()
+    """If `topics` or `stacks` is not empty, the channel gets only messages about those."""
+    outbox: tuple[Notice, ...] = ()
+    """The undelivered messages, oldest first."""
+    delivered_at: float = 0.0
+    error: str = ""
+    """Why the last attempt failed."""
+    dropped: int = 0
+    """The number of messages that were given up."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Incident(Message):
+    """A problem that has been reported and is not resolved yet."""
+
+    id: str
+    meta: Meta = field(default_factory=Meta)
+    notice: Notice = field(default_factory=Notice)
+    """Its message, without the body. `at` is when the problem began."""
+    channels: tuple[str, ...] = ()
+    """The channels that were told."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -1252,6 +1317,9 @@ Object = (
     | Issuer
     | StackRevision
     | GitSource
+    | ImageWatch
+    | Channel
+    | Incident
 )
 Kind = Literal[
     "cluster",
@@ -1266,6 +1334,9 @@ Kind = Literal[
     "issuer",
     "revision",
     "git",
+    "imagewatch",
+    "channel",
+    "incident",
 ]
 
 KINDS: Mapping[Kind, type[Object]] = {
@@ -1281,8 +1352,13 @@ KINDS: Mapping[Kind, type[Object]] = {
     "issuer": Issuer,
     "revision": StackRevision,
     "git": GitSource,
+    "imagewatch": ImageWatch,
+    "channel": Channel,
+    "incident": Incident,
 }
-INTERNAL_KINDS: frozenset[Kind] = frozenset({"certificate", "issuer", "revision", "git"})
+INTERNAL_KINDS: frozenset[Kind] = frozenset(
+    {"certificate", "issuer", "revision", "git", "imagewatch", "channel", "incident"}
+)
 """The kinds that List, Get and Events do not serve. Clients see them only through methods of their own."""
 _KIND_OF: Mapping[type, Kind] = {cls: kind for kind, cls in KINDS.items()}
 
@@ -1294,6 +1370,9 @@ def kind_of(obj: Object) -> Kind:
 
 def unique_name(obj: Object) -> str:
     """Return the name that must be unique among objects of its kind, or "" for kinds without one (tasks, nodes)."""
-    if isinstance(obj, (Task, Node, Cluster, Certificate, Issuer, StackRevision, GitSource)):
+    if isinstance(
+        obj,
+        (Task, Node, Cluster, Certificate, Issuer, StackRevision, GitSource, ImageWatch, Channel, Incident),
+    ):
         return ""
     return obj.spec.name

@@ -580,6 +580,8 @@ class ServiceSpec(Message):
     their last tasks remain, for inspection and for `compose start`."""
     pre_deploy: tuple[str, ...] = ()
     """A command that a stack deploy runs once, with the new spec, before it changes any service."""
+    auto_update: float | None = None
+    """Seconds between checks of whether its image's tag has moved; None for none. It applies only in a stack."""
     asked: str = ""
     """JSON with the parts of a Docker client's request that the other fields do not capture."""
     standalone: Literal["", "keep", "remove"] = ""

@@ -76,6 +76,7 @@ _SERVICE_EXTRA = (
     ("rebalance", "Rebalance"),
     ("domains", "Domains"),
     ("pre_deploy", "PreDeploy"),
+    ("auto_update", "AutoUpdate"),
     ("canary", "Canary"),
     ("stopped", "Stopped"),
     ("standalone", "Standalone"),

@@ -78,6 +78,18 @@ class Images:
         await self._controller.read(lambda view: _refuse_foreign(changed, view.nodes()))
         return results, warnings
 
+    async def newest(self, spec: ServiceSpec) -> ServiceSpec:
+        """Return the spec with the digest that its image's tag has now. If the registry does not answer, raises its
+        error: a node's copy of the tag may be older than the image that runs."""
+        answer = await self._resolve(spec.task.container.image.partition("@")[0], spec.task.registry_auth)
+        if isinstance(answer, PyswarmError):
+            raise answer
+        if warning := answer.get("warning"):
+            raise Unavailable(warning)
+        if answer["pinned"] == spec.task.container.image:
+            return spec
+        return _with_platforms(_with_pin(spec, answer["pinned"]), None, answer.get("platforms", ()))
+
     async def _refuse_missing(
         self, specs: Sequence[ServiceSpec], failures: Mapping[Key, PyswarmError]
     ) -> None:

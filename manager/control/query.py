@@ -17,7 +17,10 @@ from pyswarm.objects import (
     KINDS,
     SLOT_OF_LABEL,
     Certificate,
+    Channel,
     GitSource,
+    ImageWatch,
+    Incident,
     Issuer,
     Kind,
     Network,
@@ -114,7 +117,7 @@ def labels_of(obj: Object) -> Mapping[str, str]:
         return {STACK_LABEL: obj.stack}
     if isinstance(obj, GitSource):
         return {STACK_LABEL: obj.id}
-    if isinstance(obj, (Certificate, Issuer)):
+    if isinstance(obj, (Certificate, Issuer, ImageWatch, Channel, Incident)):
         return {}
     return obj.service_labels if isinstance(obj, Task) else obj.spec.labels
 

@@ -27,6 +27,7 @@ from manager.control.events import Events
 from manager.control.git import GitService
 from manager.control.images import Images, marked_as_built
 from manager.control.logs import stream_logs
+from manager.control.notifications import ChannelService
 from manager.control.stacks import Builder
 from manager.control.ui_certificate import with_page_key
 from manager.controller import Controller
@@ -36,6 +37,7 @@ from manager.git import sources as git_sources
 from manager.git.follower import GitFollower, Workspace
 from manager.planner import Transaction
 from manager.releases import deploys, history, reading
+from manager.releases.auto_update import ImageUpdater
 from manager.releases.supervisor import RevisionSupervisor
 from manager.state import View
 from manager.volumes.backups import REPOSITORY_VERBS, notes_on_existing_backups, with_repository
@@ -176,6 +178,10 @@ class Control:
         git = GitService(controller, builder, clock, self.follower)
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change
         self.git_webhook_key, self.git_webhook = git.webhook_key, git.webhook
+        self.updater = ImageUpdater(controller, builder, clock, self._images)
+        channels = ChannelService(controller, builder)
+        self.channels, self.add_channel = channels.channels, channels.add
+        self.remove_channel, self.test_channel = channels.remove, channels.test
 
     def _access(self, view: View, peer: Peer) -> Access:
         return access_of(view, peer, self._clock.now())

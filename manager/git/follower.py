@@ -23,6 +23,8 @@ from manager.control.stacks import Builder
 from manager.controller import Controller
 from manager.git import remote, sources
 from manager.git.remote import GitFailed, Remote
+from manager.notifications import outbox
+from manager.notifications.deploys import broken_commit
 from manager.planner import Transaction
 from manager.state import Changed, View
 from pyswarm.api import GitInputs, GitJob, GitJobResult
@@ -253,6 +255,8 @@ def _concluded(attempt: str, result: GitJobResult, source: GitSource, tx: Transa
         return source
     failure = result.error if len(result.error) <= MAX_ERROR else f"{result.error[:MAX_ERROR]}..."
     log.warning("commit %s of stack %s is broken: %s", source.preparing[:7], source.id, failure)
-    return replace(
+    broken = replace(
         sources.idle(source), commit=source.preparing, revision=0, failure=failure, warnings=(), trouble=""
     )
+    outbox.post(tx, broken_commit(broken))
+    return broken

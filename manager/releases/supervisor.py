@@ -105,7 +105,7 @@ class RevisionSupervisor:
         found = await self._controller.read(partial(self._decide, stack))
         if found is not None:
             revision, outcome = found
-            output = await self._last_lines(outcome.task) if outcome.task else ""
+            output = await self.last_lines(outcome.task) if outcome.task else ""
             with suppress(StillThere):  # the next check tries again
                 await self._controller.submit(partial(self._conclude, revision, outcome, output))
 
@@ -130,7 +130,8 @@ class RevisionSupervisor:
         revision = replace(revision, output=(revision.output + output)[-LOG_BYTES:])
         deploys.conclude(tx, self._builder, revision, outcome, lambda: access_of(tx.view, author, tx.now))
 
-    async def _last_lines(self, task: str) -> str:
+    async def last_lines(self, task: str) -> str:
+        """Return the end of a task's log; "" if its node does not answer."""
         data = b""
         with suppress(PyswarmError, TimeoutError):
             async with asyncio.timeout(LOG_TIMEOUT):

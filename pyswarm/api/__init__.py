@@ -11,6 +11,7 @@ from pyswarm.api.domains import *
 from pyswarm.api.git import *
 from pyswarm.api.membership import *
 from pyswarm.api.methods import *
+from pyswarm.api.notifications import *
 from pyswarm.api.releases import *
 from pyswarm.api.streams import *
 from pyswarm.api.usage import *

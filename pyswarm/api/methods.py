@@ -61,6 +61,7 @@ from pyswarm.api.membership import (
     SealKeysResponse,
     UnlockRequest,
 )
+from pyswarm.api.notifications import AddChannelRequest, ChannelRequest, ChannelsResponse
 from pyswarm.api.releases import (
     GetRevisionRequest,
     GetRevisionResponse,
@@ -140,6 +141,10 @@ METHODS: tuple[Method, ...] = (
     Method("Control", "ChangeGit", ChangeGitRequest, Empty, roles=_CONTROL),
     Method("Control", "GitWebhookKey", GitWebhookKeyRequest, GitWebhookKeyResponse, roles=_CONTROL),
     Method("Control", "GitWebhook", GitWebhookRequest, Empty, roles=_CONTROL),
+    Method("Control", "Channels", Empty, ChannelsResponse, roles=_CONTROL),
+    Method("Control", "AddChannel", AddChannelRequest, Empty, roles=_CONTROL),
+    Method("Control", "RemoveChannel", ChannelRequest, Empty, roles=_CONTROL),
+    Method("Control", "TestChannel", ChannelRequest, Empty, roles=_CONTROL),
     Method("Control", "Events", EventsRequest, EventMessage, server_stream=True, roles=_CONTROL),
     Method("Control", "Logs", LogsRequest, LogMessage, server_stream=True, roles=_CONTROL),
     Method(

@@ -79,6 +79,7 @@ ULIMITS = (
 _MAC = re.compile(r"(?!(00:){5}00)[0-9a-f][02468ace](:[0-9a-f]{2}){5}", re.IGNORECASE)
 _TEMPLATE = re.compile(r"\{\{.*?\}\}")
 _ABSOLUTE_TARGETS = ("bind", "volume", "tmpfs", "image", "cluster")
+MIN_AUTO_UPDATE = 10.0
 
 
 def _refuse(what: str, problems: Iterable[FieldProblem]) -> None:
@@ -503,6 +504,11 @@ def _mode(spec: ServiceSpec) -> Problems:
             ("volumes_move_after",),
             "applies only to services with volumes_per_slot: set that, or remove this setting",
         )
+    if spec.auto_update is not None and not spec.auto_update >= MIN_AUTO_UPDATE:
+        yield FieldProblem(("auto_update",), f"every must be at least {MIN_AUTO_UPDATE:g}s")
+    image = spec.task.container.image
+    if spec.auto_update and "@" in image and ":" not in image.partition("@")[0].rpartition("/")[2]:
+        yield FieldProblem(("auto_update",), "the image has a digest but no tag to follow: use NAME:TAG")
     if spec.autoscale is not None:
         if mode.kind != "replicated":
             yield FieldProblem(("autoscale",), "only replicated services can be autoscaled")

@@ -76,6 +76,10 @@ NEEDS: Mapping[str, PersonRole] = {
     "GitWebhookKey": "operator",
     "GitWebhook": "admin",  # the web UI's process passes on what a git server has signed
     "Exec": "operator",
+    "Channels": "admin",
+    "AddChannel": "admin",
+    "RemoveChannel": "admin",
+    "TestChannel": "admin",
     "JoinTokens": "admin",
     "RotateCA": "admin",
     "UnlockKey": "admin",
@@ -369,7 +373,7 @@ def _run(spec: ServiceSpec) -> object:
     placement, published ports, and the labels that templates can read."""
     task = spec.task
     more = (
-        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot)
+        (task.placement, spec.endpoint, spec.labels, spec.volumes_per_slot, spec.auto_update)
         if privileges.of_task(task)
         else ()
     )

@@ -1,0 +1,92 @@
+"""`pyswarm notification`: the channels to which the cluster reports deploys and problems."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING, get_args
+
+import click
+
+from cli.app import connected, current_app, format_option, quiet_option, read_only
+from cli.lazy import LazyGroup
+from cli.output.table import Layout, formatted, row
+from pyswarm.api import AddChannelRequest
+from pyswarm.docker import human
+from pyswarm.objects import Topic
+
+if TYPE_CHECKING:
+    from pyswarm.client import Client
+
+LAYOUT = Layout(
+    columns=("Name", "Service", "Topics", "Stacks", "Delivered", "Waiting", "Error"),
+    others=("Dropped",),
+    quiet="Name",
+)
+
+
+@click.group(cls=LazyGroup, entries={})
+def notification() -> None:
+    """Manage the channels that are told about deploys and problems."""
+
+
+@notification.command()
+@click.argument("name")
+@click.argument("url")
+@click.option(
+    "--on", "topics", multiple=True, type=click.Choice(get_args(Topic)), help="Send only this topic."
+)
+@click.option(
+    "--stack", "stacks", multiple=True, metavar="STACK", help="Send only messages about this stack."
+)
+@connected
+async def add(
+    client: Client, name: str, url: str, topics: tuple[Topic, ...], stacks: tuple[str, ...]
+) -> None:
+    """Add a channel.
+
+    URL is an Apprise URL, such as mailtos://USER:PASSWORD@HOST or ntfys://HOST/TOPIC, or the https:// URL of a webhook.
+    It is stored encrypted and never shown again. With -, it is read from standard input."""
+    url = sys.stdin.buffer.read(1 << 16).decode("utf-8-sig", "replace") if url == "-" else url
+    await client.add_channel(AddChannelRequest(name=name, url=url.strip(), topics=topics, stacks=stacks))
+    click.echo(name)
+
+
+@notification.command("ls")
+@format_option
+@quiet_option("Only display names.")
+@read_only
+async def list_channels(client: Client, format: str, quiet: bool) -> None:
+    """List channels, with their undelivered messages."""
+    shown = [
+        row(
+            Name=each.id,
+            Service=each.service,
+            Topics=",".join(each.topics) or "all",
+            Stacks=",".join(each.stacks) or "all",
+            Delivered=human.ago(each.delivered_at, current_app().now()) if each.delivered_at else "never",
+            Waiting=len(each.outbox),
+            Dropped=each.dropped,
+            Error=each.error,
+        )
+        for each in await client.channels()
+    ]
+    click.echo(formatted(shown, LAYOUT, format, quiet), nl=False)
+
+
+@notification.command()
+@click.argument("name")
+@connected
+async def test(client: Client, name: str) -> None:
+    """Send a test message from the cluster."""
+    await client.test_channel(name)
+    click.echo(f"Sent a test message to {name}")
+
+
+@notification.command("rm")
+@click.argument("names", nargs=-1, required=True, metavar="NAME...")
+@connected
+async def remove(client: Client, names: tuple[str, ...]) -> None:
+    """Remove one or more channels, with their undelivered messages."""
+    for name in names:
+        await client.remove_channel(name)
+        click.echo(name)

@@ -1,0 +1,98 @@
+"""The Control service's methods for notification channels, which are for administrators."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+
+from manager.control.stacks import Builder
+from manager.controller import Controller
+from manager.notifications import delivery
+from manager.planner import Transaction
+from manager.state import View
+from pyswarm.api import AddChannelRequest, ChannelRequest, ChannelsResponse, Empty
+from pyswarm.docker.names import did_you_mean
+from pyswarm.errors import AlreadyExists, Invalid, NotFound
+from pyswarm.objects import Channel, Incident, Notice
+from pyswarm.transport.rpc import Peer
+
+MAX_CHANNELS, MAX_URL, MAX_STACKS = 16, 4096, 100
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
+
+
+@dataclass(frozen=True, slots=True)
+class ChannelService:
+    controller: Controller
+    builder: Builder
+
+    async def channels(self, request: Empty, peer: Peer) -> ChannelsResponse:
+        found = await self.controller.read_latest(
+            lambda view: sorted(view.all(Channel), key=lambda each: each.id)
+        )
+        shown = (
+            replace(c, url=b"", outbox=tuple(replace(each, body="") for each in c.outbox)) for c in found
+        )
+        return ChannelsResponse(channels=tuple(shown))
+
+    async def add(self, request: AddChannelRequest, peer: Peer) -> Empty:
+        for name in (request.name, *request.stacks):
+            if not _NAME.fullmatch(name):
+                shown = "a URL is given as a name" if "://" in name else f"invalid name: {name[:80]!r}"
+                raise Invalid(f"{shown}: use at most 63 letters, digits, - and _")
+        if len(request.stacks) > MAX_STACKS:
+            raise Invalid(f"a channel can be limited to at most {MAX_STACKS} stacks")
+        if len(request.url) > MAX_URL or not request.url.isprintable():
+            raise Invalid(f"a channel's URL must be one line of at most {MAX_URL} characters")
+        channel = Channel(
+            id=request.name,
+            service=await delivery.send(request.url, None),
+            url=self.builder.seal(request.url.encode()),
+            topics=tuple(dict.fromkeys(request.topics)),
+            stacks=request.stacks,
+        )
+
+        def write(tx: Transaction) -> None:
+            if tx.view.get(Channel, channel.id) is not None:
+                raise AlreadyExists(
+                    f"notification channel {channel.id} exists: remove it first, or choose another name"
+                )
+            if len(list(tx.view.all(Channel))) >= MAX_CHANNELS:
+                raise Invalid(f"a cluster can have at most {MAX_CHANNELS} notification channels")
+            tx.put(replace(channel, added_at=tx.now))
+
+        await self.controller.submit(write)
+        return Empty()
+
+    async def remove(self, request: ChannelRequest, peer: Peer) -> Empty:
+        def write(tx: Transaction) -> None:
+            tx.delete(_named(tx.view, request.name))
+            for incident in [each for each in tx.view.all(Incident) if request.name in each.channels]:
+                if rest := tuple(name for name in incident.channels if name != request.name):
+                    tx.put(replace(incident, channels=rest))
+                else:
+                    tx.delete(incident)
+
+        await self.controller.submit(write)
+        return Empty()
+
+    async def test(self, request: ChannelRequest, peer: Peer) -> Empty:
+        """Send a message now, ahead of the channel's outbox."""
+        channel = await self.controller.read_latest(lambda view: _named(view, request.name))
+        notice = Notice(
+            level="info", title="Test from pyswarm", body=f"The notification channel {channel.id} works."
+        )
+        try:
+            await delivery.send(self.builder.unseal(channel.url).decode(), notice)
+        except delivery.NotDelivered as error:
+            raise delivery.NotDelivered(
+                f"notification channel {channel.id} did not take the message: {error}"
+            ) from None
+        return Empty()
+
+
+def _named(view: View, name: str) -> Channel:
+    if (channel := view.get(Channel, name)) is None:
+        raise NotFound(
+            f"no such notification channel: {name}{did_you_mean(name, [each.id for each in view.all(Channel)])}"
+        )
+    return channel

@@ -1,0 +1,133 @@
+"""Empties the channels' outboxes, on the leader. Each channel has its own task, and each message its own process."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from manager import child_process
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.state import Changed
+from pyswarm.clock import Clock
+from pyswarm.errors import Conflict, Invalid, PyswarmError, Unavailable
+from pyswarm.objects import Channel, Notice
+from pyswarm.status.domains import utc
+
+log = logging.getLogger(__name__)
+
+TIMEOUT = 60.0
+FIRST_RETRY, LONGEST_RETRY = 5.0, 300.0
+"""Seconds before a failed message is sent again. The wait doubles with each failure."""
+EXPIRY = 24 * 3600.0
+"""Seconds after which a message that keeps failing is dropped, so that it cannot hold up the others."""
+DELAYED = 120.0
+"""A message that has waited for this many seconds says when it was written."""
+
+
+class NotDelivered(PyswarmError):
+    """The channel's service did not accept a message."""
+
+
+async def send(url: str, notice: Notice | None) -> str:
+    """Send the message, or for None only check the URL. Returns the name of the URL's service. Raises Invalid for the
+    URL, and NotDelivered."""
+    message = notice and {"title": notice.title, "body": notice.body, "level": notice.level}
+    request = json.dumps({"url": url, "message": message}).encode()
+    try:
+        done = await child_process.run(
+            (sys.executable, "-m", "manager.notifications.send"), input=request, timeout=TIMEOUT
+        )
+    except TimeoutError:
+        raise NotDelivered(f"no answer within {TIMEOUT:g} s") from None
+    except OSError as error:
+        raise NotDelivered(f"the sender cannot be started: {error}") from None
+    if done.code:
+        raise NotDelivered(done.errors.rpartition("\n")[2] or f"the sender ended with code {done.code}")
+    answer = json.loads(done.output.splitlines()[-1])
+    if not answer["service"]:
+        raise Invalid(answer["error"])
+    if answer["error"]:
+        raise NotDelivered(answer["error"])
+    return answer["service"]
+
+
+@dataclass(eq=False)
+class Delivery:
+    controller: Controller
+    clock: Clock
+    unseal: Callable[[bytes], bytes]
+    _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+
+    async def run(self) -> None:
+        self.controller.observe(self._observe)
+        running: dict[tuple[str, float], asyncio.Task[None]] = {}
+        try:
+            async with asyncio.TaskGroup() as group:
+                while True:
+                    self._changed.clear()
+                    busy = await self.controller.read(
+                        lambda view: {(each.id, each.added_at) for each in view.all(Channel) if each.outbox}
+                    )
+                    for key in [key for key, task in running.items() if task.done() or key not in busy]:
+                        running.pop(key).cancel()
+                    for key in busy - running.keys():
+                        running[key] = group.create_task(self._empty(key[0]))
+                        running[key].add_done_callback(lambda _: self._changed.set())
+                    await self._changed.wait()
+        finally:
+            self.controller.unobserve(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(isinstance(change.obj, Channel) for change in changes):
+            self._changed.set()
+
+    async def _empty(self, name: str) -> None:
+        """Send the channel's messages in order, until none is left."""
+        pause = FIRST_RETRY
+        while (
+            channel := await self.controller.read(lambda view: view.get(Channel, name))
+        ) and channel.outbox:
+            notice = channel.outbox[0]
+            error = await self._attempt(channel, notice)
+            if error and error != channel.error:
+                log.warning("notification channel %s does not take its messages: %s", name, error)
+            await self._store(partial(_attempted, name, notice, error))
+            await asyncio.sleep(pause if error else 0)
+            pause = min(2 * pause, LONGEST_RETRY) if error else FIRST_RETRY
+
+    async def _attempt(self, channel: Channel, notice: Notice) -> str:
+        """Send one message, and return why that failed, or ""."""
+        if self.clock.now() - notice.at > DELAYED:
+            notice = replace(notice, body=f"{notice.body}\n(This message is from {utc(notice.at)}.)")
+        try:
+            await send(self.unseal(channel.url).decode(), notice)
+        except PyswarmError as error:
+            return str(error)[:500]
+        return ""
+
+    async def _store(self, mutation: Callable[[Transaction], None]) -> None:
+        """Keep trying, because the message would otherwise be sent again."""
+        while True:
+            with suppress(Unavailable, Conflict):
+                return await self.controller.submit(mutation)
+            await asyncio.sleep(FIRST_RETRY)
+
+
+def _attempted(name: str, notice: Notice, error: str, tx: Transaction) -> None:
+    if (channel := tx.view.get(Channel, name)) is None:
+        return
+    rest = tuple(each for each in channel.outbox if each.id != notice.id)
+    if not error:
+        tx.put(replace(channel, outbox=rest, error="", delivered_at=tx.now))
+    elif tx.now - notice.at > EXPIRY:
+        tx.put(replace(channel, outbox=rest, error=error, dropped=channel.dropped + 1))
+    elif error != channel.error:
+        tx.put(replace(channel, error=error))

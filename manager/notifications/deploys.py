@@ -1,0 +1,95 @@
+"""The one message that each deploy gets. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from manager.state import View
+from pyswarm.docker import human
+from pyswarm.objects import GitSource, Notice, StackRevision
+from pyswarm.status.revisions import description, in_progress, rollback_target, short_commit
+from pyswarm.status.wording import advice
+
+LOG_LINES = 5
+
+
+def unreported(view: View, since: float) -> Iterator[tuple[StackRevision, Notice]]:
+    """Yield the revisions that ended after `since` and whose message is due, oldest first. An automatic rollback has no
+    message of its own: that of the failed revision waits for it."""
+    ended = (each for each in view.all(StackRevision) if each.state in ("succeeded", "failed"))
+    due = (
+        each
+        for each in ended
+        if not each.reported and each.finished_at >= since and each.trigger != "existing"
+    )
+    for revision in sorted(due, key=lambda each: each.finished_at):
+        history = view.revisions(revision.stack)
+        back = next((each for each in history if each.number == revision.rolled_back_by), None)
+        automatic = any(each.rolled_back_by == revision.number for each in history)
+        if not automatic and (back is None or not in_progress(back)):
+            yield (
+                revision,
+                _succeeded(revision) if revision.state == "succeeded" else _failed(view, revision, back),
+            )
+
+
+def _summary(revision: StackRevision) -> str:
+    commit = f" (commit {short_commit(revision)})" if revision.commit else ""
+    return f"{description(revision)}{commit}{f', by {revision.author}' if revision.author else ''}."
+
+
+def _succeeded(revision: StackRevision) -> Notice:
+    took = human.duration(revision.finished_at - revision.started_at).lower()
+    changed = f"It changed {', '.join(revision.changed)}" if revision.changed else "It changed no service"
+    return Notice(
+        topic="deploy",
+        stack=revision.stack,
+        level="success",
+        title=f"{revision.stack}: revision {revision.number} is live",
+        body=f"{_summary(revision)}\n{changed}, and took {took}.",
+    )
+
+
+def _failed(view: View, revision: StackRevision, back: StackRevision | None) -> Notice:
+    service = revision.reason.argument("service") if revision.reason is not None else ""
+    lines = (
+        _summary(revision),
+        f"Cause: {revision.reason}",
+        _aftermath(view, revision, back),
+        advice(revision.reason, name=service),
+        log_excerpt(revision.output),
+    )
+    return Notice(
+        topic="deploy-failure",
+        stack=revision.stack,
+        title=f"{revision.stack}: revision {revision.number} failed",
+        body="\n".join(filter(None, lines)),
+    )
+
+
+def _aftermath(view: View, revision: StackRevision, back: StackRevision | None) -> str:
+    if not revision.applied_at:
+        return "No service was changed."
+    if back is not None and back.state == "failed":
+        return f"The rollback to revision {back.restores} failed too: {back.reason}"
+    if back is not None:
+        return f"The stack was rolled back to revision {back.restores}."
+    if revision.rollback_refusal is not None:
+        return f"It was not rolled back: {revision.rollback_refusal}"
+    target = rollback_target(view.revisions(revision.stack))
+    return f"`pyswarm stack rollback {revision.stack}` returns to revision {target.number}." if target else ""
+
+
+def log_excerpt(output: str) -> str:
+    lines = [f"  {line[:300]}" for line in output.splitlines()[-LOG_LINES:]]
+    return "\n".join(["Last log lines:", *lines]) if lines else ""
+
+
+def broken_commit(source: GitSource) -> Notice:
+    """Return the message for a commit that made no revision."""
+    return Notice(
+        topic="deploy-failure",
+        stack=source.id,
+        title=f"{source.id}: commit {source.commit[:7]} cannot be deployed",
+        body=f"{source.failure}\nNothing was changed. Push a fix, or try again with `pyswarm stack git deploy {source.id}`.",
+    )

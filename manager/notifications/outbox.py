@@ -1,0 +1,34 @@
+"""Each channel's queue of messages. A message is queued in the same transaction that marks its cause as reported."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from manager.planner import Transaction
+from pyswarm.objects import Channel, Notice
+
+MAX_WAITING = 50
+"""The most messages that wait for one channel. Past that, the oldest are dropped."""
+MAX_TITLE, MAX_BODY = 200, 3500
+
+
+def wants(channel: Channel, notice: Notice) -> bool:
+    """Return whether the message passes the channel's filters."""
+    return (not channel.topics or notice.topic in channel.topics) and (
+        not channel.stacks or notice.stack in channel.stacks
+    )
+
+
+def post(tx: Transaction, notice: Notice, channels: Iterable[Channel] | None = None) -> None:
+    """Queue the message for those of the channels (by default, of all) that want it."""
+    body = notice.body if len(notice.body) <= MAX_BODY else f"{notice.body[:MAX_BODY]}..."
+    title = " ".join(notice.title.split())[:MAX_TITLE]
+    for channel in list(tx.view.all(Channel) if channels is None else channels):
+        if wants(channel, notice):
+            waiting = (
+                *channel.outbox,
+                replace(notice, id=tx.view.new_id(), at=tx.now, title=title, body=body),
+            )
+            dropped = channel.dropped + max(0, len(waiting) - MAX_WAITING)
+            tx.put(replace(channel, outbox=waiting[-MAX_WAITING:], dropped=dropped))

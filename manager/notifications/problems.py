@@ -1,0 +1,170 @@
+"""The cluster's lasting problems, in the words of `pyswarm why`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from manager.certificates import status as certificates
+from manager.state import View
+from pyswarm.objects import (
+    GitSource,
+    ImageWatch,
+    Node,
+    NodeState,
+    Notice,
+    ProxyReport,
+    Service,
+    Task,
+    TaskState,
+    Topic,
+)
+from pyswarm.specs import STACK_LABEL
+from pyswarm.status import diagnosis, domains, health
+from pyswarm.status.codes import Code
+from pyswarm.status.diagnosis import Answer, Cluster
+from pyswarm.status.restarts import STABLE
+from pyswarm.status.revisions import current, in_progress, recorded_stack
+from pyswarm.status.tasks import WENT_WRONG, running
+from pyswarm.status.up_to_date import Known
+from pyswarm.status.volume_state import failures, late
+
+CRASHES = 3
+"""The consecutive failures of a slot that count as a crash loop."""
+_CHECKS: Mapping[str, Topic] = {"disk": "disk", "etcd": "disk", "certificate": "certificate"}
+"""The checks of a node whose findings are reported even if they are not severe."""
+_EXPIRY = (Code.CERTIFICATE_EXPIRING, Code.CERTIFICATE_EXPIRED)
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    key: str
+    """Identifies the problem for as long as it lasts."""
+    notice: Notice | None = None
+    """None for a state that is not worth a message, but does not resolve an incident either."""
+    log_of: str = ""
+    """The id of a task whose last log lines belong in the message."""
+
+
+def find(view: View, reports: Mapping[str, ProxyReport], now: float) -> dict[str, Problem]:
+    """Return the problems by their keys. `reports` has the latest report of each node's proxy."""
+    known = Known({each.id: each for each in view.nodes()}, {each.id: each for each in view.services()})
+    cluster = Cluster(known=known, tasks=(), now=now, volumes=list(view.volumes()))
+    found = (
+        *(problem for node in view.nodes() for problem in _of_node(view, node, cluster)),
+        *(problem for service in view.services() for problem in _of_service(view, service, cluster)),
+        *_of_volumes(cluster),
+        *_of_domains(view, reports, cluster),
+        *_of_updates(view),
+    )
+    return {problem.key: problem for problem in found}
+
+
+def _notice(topic: Topic, title: str, answer: Answer, stack: str = "") -> Notice:
+    return Notice(topic=topic, stack=stack, title=title, body="\n".join((*answer.said, *answer.todo)))
+
+
+def _of_node(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
+    name, ready = node.description.hostname, node.status.state == NodeState.READY
+    manager_lost = node.manager_status is not None and node.manager_status.reachability == "unreachable"
+    if node.status.state == NodeState.UNKNOWN:  # it has not yet connected to a new leader
+        yield Problem(f"node/{node.id}")
+    elif not ready or manager_lost:
+        answer = diagnosis.node(node, replace(cluster, tasks=view.tasks_of_node(node.id)))
+        title = f"The manager on {name} is unreachable" if ready else f"Node {name} is down"
+        yield Problem(f"node/{node.id}", _notice("node", title, answer))
+    for check in {each.check for each in node.description.findings if each.severe or each.check in _CHECKS}:
+        findings = [each for each in node.description.findings if each.check == check]
+        notice = Notice(
+            topic=_CHECKS.get(check, "node"),
+            level="failure" if any(each.severe for each in findings) else "warning",
+            title=f"Node {name}: {findings[0].text.partition(': ')[0]}",
+            body="\n".join(text for each in findings for text in (each.text, each.remedy) if text),
+        )
+        yield Problem(f"node/{node.id}/{check}", notice if ready else None)
+
+
+def _of_service(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
+    tasks, key = view.tasks_of_service(service.id), f"service/{service.id}"
+    looping = any(_in_crash_loop(task, cluster.now) for task in tasks)
+    suspect = looping or any(task.status.state in WENT_WRONG for task in tasks)
+    if not suspect or service.pending_delete or service.spec.stopped:
+        return
+    progress = health.progress_of(service, tasks, cluster.now, cluster.known)
+    answer = diagnosis.judged(service, tasks, progress, cluster)
+    if answer.well and not looping:
+        return
+    given_up = answer.health.level == "unhealthy" and not any(map(_wanted, tasks))
+    failing = looping or given_up or service.spec.cron is not None
+    if not failing or answer.well or _blamed_on_deploy(view, service, answer.health.since):
+        yield Problem(key)
+        return
+    what = "keeps crashing" if looping else "has failed"
+    stack = service.spec.labels.get(STACK_LABEL, "")
+    yield Problem(
+        key, _notice("service", f"Service {service.spec.name} {what}", answer, stack), answer.log_of
+    )
+
+
+def _wanted(task: Task) -> bool:
+    return task.desired_state <= TaskState.COMPLETE and task.status.state <= TaskState.RUNNING
+
+
+def _in_crash_loop(task: Task, now: float) -> bool:
+    stable = running(task) and now - task.status.running_since >= STABLE
+    return task.backoff >= CRASHES and _wanted(task) and not stable
+
+
+def _blamed_on_deploy(view: View, service: Service, since: float) -> bool:
+    """Return whether a deploy's message covers the service's failures, or is going to."""
+    history = view.revisions(recorded_stack(service.spec))
+    last = current(history)
+    if last is None or service.spec.name not in last.changed:
+        return False
+    return in_progress(last) or (last.state == "failed" and since <= last.finished_at)
+
+
+def _of_volumes(cluster: Cluster) -> Iterator[Problem]:
+    for volume in cluster.volumes:
+        failed = failures(volume)
+        for kind in {*failed, *late(volume, cluster.now)}:
+            title = f"The {kind} of volume {volume.spec.name} {'has failed' if kind in failed else 'is late'}"
+            stack = volume.spec.labels.get(STACK_LABEL, "")
+            yield Problem(
+                f"volume/{volume.id}/{kind}",
+                _notice("backup", title, diagnosis.volume(volume, cluster), stack),
+            )
+
+
+def _of_domains(view: View, reports: Mapping[str, ProxyReport], cluster: Cluster) -> Iterator[Problem]:
+    found = certificates.domains(view, reports, cluster.now, lambda service: True)
+    for each in found:
+        expiring = any(why.code in _EXPIRY for why in each.reasons)
+        if expiring or each.attempt_failed:
+            state = (
+                f"expire{'s' if each.not_after > cluster.now else 'd'} {domains.expiry(each, cluster.now)}"
+            )
+            title = f"The certificate of {each.host} {state if expiring else 'could not be obtained'}"
+            yield Problem(
+                f"certificate/{each.host}",
+                _notice("certificate", title, diagnosis.domain(each, cluster), each.stack),
+            )
+        elif any(why.code == Code.CERTIFICATE_PENDING for why in each.reasons):
+            yield Problem(f"certificate/{each.host}")
+
+
+def _of_updates(view: View) -> Iterator[Problem]:
+    for source in view.all(GitSource):
+        if source.trouble and source.settings.follow and not source.paused:
+            title = f"Stack {source.id} cannot follow its repository"
+            yield Problem(
+                f"git/{source.id}",
+                Notice(topic="deploy-failure", stack=source.id, title=title, body=source.trouble),
+            )
+    for watch in view.all(ImageWatch):
+        if watch.trouble and (service := view.get(Service, watch.id)) is not None:
+            title, stack = f"The image of {service.spec.name} cannot be updated", recorded_stack(service.spec)
+            yield Problem(
+                f"image/{watch.id}",
+                Notice(topic="deploy-failure", stack=stack, title=title, body=watch.trouble),
+            )

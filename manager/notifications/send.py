@@ -1,0 +1,72 @@
+"""Sends one message with Apprise: a child process of the leader, which never imports that library itself.
+
+Standard input has `{"url", "message": {"title", "body", "level"} or null}`, and standard output gets `{"service",
+"error"}`. An empty `service` means that the URL is invalid."""
+
+from __future__ import annotations
+
+import json
+import logging
+import sys
+from collections.abc import Mapping
+from urllib.parse import parse_qsl, urlencode, urlsplit
+
+import apprise
+
+_ASSET = apprise.AppriseAsset(
+    app_id="pyswarm", app_desc="pyswarm", image_url_mask="", image_url_logo="", image_path_mask=False
+)
+_INVALID = (
+    "this is not a notification URL that Apprise accepts: use one such as mailtos://USER:PASSWORD@HOST, "
+    "slack://TOKEN/CHANNEL, ntfys://HOST/TOPIC, or a webhook's https:// URL"
+)
+
+
+class _Warnings(logging.Handler):
+    """Collects Apprise's warnings, which is where it says why something failed."""
+
+    def __init__(self) -> None:
+        super().__init__(logging.WARNING)
+        self.texts: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.texts.append(record.getMessage())
+
+
+def _as_json_webhook(url: str) -> str:
+    """Return the Apprise URL that posts JSON to an http(s) URL. A `-` before a parameter makes Apprise pass it on."""
+    parts = urlsplit(url)
+    query = urlencode([(f"-{name}", value) for name, value in parse_qsl(parts.query, keep_blank_values=True)])
+    return parts._replace(scheme=parts.scheme.replace("http", "json"), query=query).geturl()
+
+
+def _service(url: str) -> apprise.NotifyBase | None:
+    found = apprise.Apprise.instantiate(url, asset=_ASSET)
+    if found is None and url.startswith(("http://", "https://")):
+        return apprise.Apprise.instantiate(_as_json_webhook(url), asset=_ASSET)
+    return found
+
+
+def send(url: str, message: Mapping[str, str] | None) -> tuple[str, str]:
+    """Return the name of the URL's service, and the error."""
+    try:
+        service = _service(url)
+    except ValueError:
+        service = None
+    if service is None:
+        return "", _INVALID
+    if message is None:
+        return str(service.service_name), ""
+    warnings = _Warnings()
+    logging.getLogger("apprise").addHandler(warnings)
+    sent = apprise.Apprise(service, asset=_ASSET).notify(
+        title=message["title"], body=message["body"], notify_type=message["level"], body_format="text"
+    )
+    return str(service.service_name), "" if sent else " ".join(
+        dict.fromkeys(warnings.texts)
+    ) or "the message was refused"
+
+
+if __name__ == "__main__":
+    name, error = send(**json.load(sys.stdin))
+    sys.stdout.write(f"\n{json.dumps({'service': name, 'error': error})}\n")

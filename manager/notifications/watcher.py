@@ -1,0 +1,149 @@
+"""Turns finished deploys and lasting problems into messages, on the leader.
+
+What has been reported is stored, so a new leader repeats nothing. Only the waits before an incident is opened or
+resolved are counted in memory, and a new leader starts them again."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from manager.controller import Controller
+from manager.notifications import deploys, outbox, problems
+from manager.planner import Transaction
+from manager.state import Changed, View
+from pyswarm.clock import Clock
+from pyswarm.concurrency import within
+from pyswarm.docker import human
+from pyswarm.errors import Conflict, Unavailable
+from pyswarm.objects import Channel, Incident, Notice, ProxyReport, StackRevision
+
+log = logging.getLogger(__name__)
+
+PERIOD = 5.0
+"""Seconds between searches for problems. There are none while the cluster has no channel."""
+OPEN_AFTER, RESOLVE_AFTER = 15.0, 30.0
+"""The seconds for which a problem must last to be reported, and must be gone to be resolved."""
+AT_ONCE = 20
+"""The most revisions that are reported in one transaction."""
+
+
+@dataclass(eq=False)
+class Watcher:
+    controller: Controller
+    clock: Clock
+    reports: Mapping[str, ProxyReport]
+    last_lines: Callable[[str], Awaitable[str]]
+    """Returns the end of a task's log."""
+    _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _seen: dict[str, tuple[float, problems.Problem]] = field(
+        init=False, default_factory=dict[str, tuple[float, problems.Problem]]
+    )
+    """By incident id: since when a problem has been there, and its latest message."""
+    _gone: dict[str, float] = field(init=False, default_factory=dict[str, float])
+    """By incident id: since when its problem has been gone."""
+
+    async def run(self) -> None:
+        self.controller.observe(self._observe)
+        try:
+            while True:
+                self._changed.clear()
+                if await self.controller.read(lambda view: any(view.all(Channel))):
+                    await self._look()
+                    await asyncio.sleep(PERIOD / 10)  # a burst of deploys must not cause a search each
+                    await within(PERIOD, self._changed.wait())
+                else:
+                    self._seen, self._gone = {}, {}
+                    await self._changed.wait()
+        finally:
+            self.controller.unobserve(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(isinstance(change.obj, (StackRevision, Channel)) for change in changes):
+            self._changed.set()
+
+    async def _look(self) -> None:
+        try:
+            if await self.controller.read(lambda view: any(deploys.unreported(view, _first_added(view)))):
+                await self.controller.submit(_report_deploys)
+            await self._report_problems()
+        except (Unavailable, Conflict) as error:
+            log.warning("notifications could not be stored: %s", error)
+        except Exception:  # no message is worth this manager's leadership
+            log.exception("looking for something to report failed unexpectedly")
+
+    async def _report_problems(self) -> None:
+        found, incidents = await self.controller.read(
+            lambda view: (
+                problems.find(view, self.reports, self.clock.now()),
+                [each.id for each in view.all(Incident)],
+            )
+        )
+        now, present = self.clock.monotonic(), {_id(key): problem for key, problem in found.items()}
+        self._seen = {
+            id: (self._seen[id][0] if id in self._seen else now, problem)
+            for id, problem in present.items()
+            if problem.notice is not None or id in self._seen
+        }
+        self._gone = {id: self._gone.get(id, now) for id in incidents if id not in present}
+        for id, (since, problem) in self._seen.items():
+            notice = problem.notice
+            if (
+                notice
+                and now - since >= OPEN_AFTER
+                and await self.controller.read(partial(_untold, id, notice))
+            ):
+                excerpt = deploys.log_excerpt(await self.last_lines(problem.log_of)) if problem.log_of else ""
+                notice = replace(notice, body=f"{notice.body}\n{excerpt}".strip())
+                await self.controller.submit(partial(_open, id, notice, now - since))
+        for id, since in self._gone.items():
+            if now - since >= RESOLVE_AFTER:
+                await self.controller.submit(partial(_resolve, id, now - since))
+
+
+def _id(key: str) -> str:
+    return hashlib.sha256(key.encode()).hexdigest()[:25]
+
+
+def _first_added(view: View) -> float:
+    return min((channel.added_at for channel in view.all(Channel)), default=float("inf"))
+
+
+def _report_deploys(tx: Transaction) -> None:
+    for revision, notice in list(deploys.unreported(tx.view, _first_added(tx.view)))[:AT_ONCE]:
+        outbox.post(
+            tx, notice, (each for each in tx.view.all(Channel) if each.added_at <= revision.finished_at)
+        )
+        tx.put(replace(revision, reported=True))
+
+
+def _untold(id: str, notice: Notice, view: View) -> list[Channel]:
+    """Return the channels that want an incident's message and have not had it."""
+    told = incident.channels if (incident := view.get(Incident, id)) is not None else ()
+    return [each for each in view.all(Channel) if each.id not in told and outbox.wants(each, notice)]
+
+
+def _open(id: str, notice: Notice, lasted: float, tx: Transaction) -> None:
+    incident = tx.view.get(Incident, id) or Incident(
+        id=id, notice=replace(notice, body="", at=tx.now - lasted)
+    )
+    channels = _untold(id, notice, tx.view)
+    outbox.post(tx, notice, channels)
+    tx.put(replace(incident, channels=(*incident.channels, *(each.id for each in channels))))
+
+
+def _resolve(id: str, gone_for: float, tx: Transaction) -> None:
+    if (incident := tx.view.get(Incident, id)) is None:
+        return
+    opened = incident.notice
+    lasted = human.duration(max(0.0, tx.now - gone_for - opened.at)).lower()
+    notice = replace(
+        opened, level="success", title=f"Resolved: {opened.title}", body=f"The problem ended after {lasted}."
+    )
+    outbox.post(tx, notice, (each for each in tx.view.all(Channel) if each.id in incident.channels))
+    tx.delete(incident)

@@ -1,0 +1,201 @@
+"""Follows the tags of services with `auto_update`, on the leader. A new digest becomes an atomic revision.
+
+Only the time of the last check is kept in memory, so a new leader checks every tag at once."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import pairwise
+
+from manager.control.auth.rbac import Access
+from manager.control.images import Images
+from manager.control.stacks import Builder
+from manager.controller import Controller
+from manager.planner import Transaction
+from manager.releases import deploys
+from manager.state import Changed, View
+from pyswarm.api import DeployRequest, Release
+from pyswarm.clock import Clock
+from pyswarm.concurrency import within
+from pyswarm.errors import Conflict, PyswarmError, Unavailable
+from pyswarm.objects import ImageWatch, Service, StackRevision
+from pyswarm.specs import ServiceSpec
+from pyswarm.status.revisions import in_progress, recorded_stack
+
+log = logging.getLogger(__name__)
+
+RETRY, PATIENCE = 60.0, 2
+"""A failed check is repeated after at most `RETRY` seconds. Its error is stored after `PATIENCE` such repeats."""
+PAUSE = 1.0
+"""The least seconds between two rounds of checks."""
+MAX_REJECTED = 100
+CHECKS = 16
+"""The most stacks whose tags are checked at the same time."""
+
+
+def _image(spec: ServiceSpec) -> str:
+    return spec.task.container.image
+
+
+def _tag(image: str) -> str:
+    return image.partition("@")[0]
+
+
+def _watched(view: View) -> list[Service]:
+    return [
+        s for s in view.services() if s.spec.auto_update and recorded_stack(s.spec) and not s.pending_delete
+    ]
+
+
+def _undone(view: View, service: Service) -> Iterator[str]:
+    """Yield the images that came with a failed revision, and those that a rollback took away."""
+    for before, revision in pairwise(view.revisions(recorded_stack(service.spec))):
+        if revision.state == "failed" and service.spec.name in revision.changed:
+            yield from sorted(set(revision.images) - set(before.images))
+        if revision.restores:
+            yield from sorted(set(before.images) - set(revision.images))
+    status = service.update_status
+    if status is not None and status.state.startswith("rollback") and service.previous_spec is not None:
+        yield _image(service.previous_spec)
+
+
+def watch_of(view: View, service: Service) -> ImageWatch:
+    """Return the service's record, with the digests that its stack's history rules out. The record outlives that
+    history. A digest that a user has deployed again is no longer ruled out."""
+    watch, running = view.get(ImageWatch, service.id) or ImageWatch(id=service.id), _image(service.spec)
+    undone = (each for each in _undone(view, service) if _tag(each) == _tag(running))
+    rejected = [each for each in dict.fromkeys((*watch.rejected, *undone)) if each != running]
+    return replace(watch, rejected=tuple(rejected[-MAX_REJECTED:]))
+
+
+def _outdated(view: View) -> tuple[list[ImageWatch], list[ImageWatch]]:
+    """Return the records to write and those to delete."""
+    wanted = {service.id: watch_of(view, service) for service in _watched(view)}
+    changed = [each for id, each in wanted.items() if each != (view.get(ImageWatch, id) or ImageWatch(id=id))]
+    return changed, [each for each in view.all(ImageWatch) if view.get(Service, each.id) is None]
+
+
+def _renew_records(tx: Transaction) -> None:
+    changed, removed = _outdated(tx.view)
+    for watch in changed:
+        tx.put(watch)
+    for watch in removed:
+        tx.delete(watch)
+
+
+def _checkable(view: View) -> list[Service]:
+    """Return the services whose stack is not in the middle of a deploy."""
+    return [s for s in _watched(view) if not any(map(in_progress, view.revisions(recorded_stack(s.spec))))]
+
+
+@dataclass(eq=False)
+class ImageUpdater:
+    controller: Controller
+    builder: Builder
+    clock: Clock
+    images: Images
+    _changed: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _checked: dict[str, float] = field(init=False, default_factory=dict[str, float])
+    """By service id: the monotonic time of the last check."""
+    _failures: dict[str, int] = field(init=False, default_factory=dict[str, int])
+
+    async def run(self) -> None:
+        self.controller.observe(self._observe)
+        try:
+            while True:
+                self._changed.clear()
+                try:
+                    wait = await self._round()
+                except (Unavailable, Conflict) as error:
+                    log.warning("image updates could not be stored: %s", error)
+                    wait = RETRY
+                await asyncio.sleep(PAUSE)
+                await within(max(0.0, wait - PAUSE) if wait < math.inf else None, self._changed.wait())
+        finally:
+            self.controller.unobserve(self._observe)
+
+    def _observe(self, revision: int, changes: Sequence[Changed]) -> None:
+        del revision
+        if any(
+            isinstance(c.obj, StackRevision) or (isinstance(c.obj, Service) and c.obj.spec.auto_update)
+            for c in changes
+        ):
+            self._changed.set()
+
+    def _due_at(self, service: Service) -> float:
+        every, retrying = service.spec.auto_update or RETRY, 0 < self._failures.get(service.id, 0) <= PATIENCE
+        return self._checked.get(service.id, -math.inf) + (min(every, RETRY) if retrying else every)
+
+    async def _round(self) -> float:
+        """Check the tags that are due, and return the seconds until the next one is."""
+        if any(await self.controller.read(_outdated)):
+            await self.controller.submit(_renew_records)
+        watched, services = await self.controller.read(
+            lambda view: ({s.id for s in _watched(view)}, _checkable(view))
+        )
+        self._checked = {id: at for id, at in self._checked.items() if id in watched}
+        self._failures = {id: count for id, count in self._failures.items() if id in watched}
+        now, stacks = self.clock.monotonic(), dict[str, list[Service]]()
+        for service in services:
+            if self._due_at(service) <= now:
+                self._checked[service.id] = now
+                stacks.setdefault(recorded_stack(service.spec), []).append(service)
+        turns = asyncio.Semaphore(CHECKS)
+
+        async def in_turn(stack: str) -> None:
+            async with turns:
+                await self._check(stack, stacks[stack])
+
+        await asyncio.gather(*map(in_turn, stacks))
+        return min(map(self._due_at, services), default=math.inf) - self.clock.monotonic()
+
+    async def _check(self, stack: str, services: Sequence[Service]) -> None:
+        """Update the services whose tag has moved, together, so that those that share an image stay alike."""
+        errors, moved = dict.fromkeys((each.id for each in services), ""), list[tuple[Service, ServiceSpec]]()
+        for service in services:
+            try:
+                spec = await self.images.newest(service.spec)
+            except PyswarmError as error:
+                errors[service.id] = str(error)
+            else:
+                moved += [(service, spec)] if _image(spec) != _image(service.spec) else []
+        try:
+            if moved:
+                await self.controller.submit(partial(self._update, stack, moved))
+        except PyswarmError as error:
+            errors |= {service.id: str(error) for service, _ in moved}
+        for id, error in errors.items():
+            self._failures[id] = self._failures.get(id, 0) + 1 if error else 0
+            stored = await self.controller.read(lambda view, id=id: view.get(ImageWatch, id))
+            if error[:1000] != (stored.trouble if stored else "") and not 0 < self._failures[id] <= PATIENCE:
+                log.warning(
+                    "checking a service of stack %s for a new image: %s", stack, error or "it works again"
+                )
+                await self.controller.submit(partial(_note_trouble, id, error[:1000]))
+
+    def _update(self, stack: str, moved: Sequence[tuple[Service, ServiceSpec]], tx: Transaction) -> None:
+        specs: list[ServiceSpec] = []
+        busy = any(map(in_progress, tx.view.revisions(stack)))
+        for seen, spec in moved:
+            service = tx.view.get(Service, seen.id)
+            if busy or service is None or service.pending_delete or service.spec != seen.spec:
+                self._checked.pop(seen.id, None)  # it was changed during the check
+            elif _image(spec) not in watch_of(tx.view, service).rejected:
+                specs.append(spec)
+        if specs:
+            message = f"Update {', '.join(sorted({_tag(_image(spec)) for spec in specs}))}"
+            request = DeployRequest(
+                stack=stack,
+                services=tuple(specs),
+                release=Release(trigger="image", message=message, atomic=True),
+            )
+            deploys.deploy(tx, self.builder, request, Access())
+
+
+def _note_trouble(id: str, error: str, tx: Transaction) -> None:
+    tx.put(replace(tx.view.get(ImageWatch, id) or ImageWatch(id=id), trouble=error))

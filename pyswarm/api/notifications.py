@@ -1,0 +1,27 @@
+"""Messages of the Control service about notification channels."""
+
+from __future__ import annotations
+
+from pyswarm.objects import Channel, Topic
+from pyswarm.transport.message import Message, dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddChannelRequest(Message):
+    name: str
+    url: str = ""
+    """An Apprise URL, or the http(s) URL of a webhook."""
+    topics: tuple[Topic, ...] = ()
+    stacks: tuple[str, ...] = ()
+    """See `Channel` for this and `topics`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChannelRequest(Message):
+    name: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChannelsResponse(Message):
+    channels: tuple[Channel, ...] = ()
+    """Sorted by name, without their URLs and the bodies of their waiting messages."""

@@ -1,0 +1,251 @@
+"""Five commits are pushed to a followed repository under steady requests, and the leader is killed in the middle.
+
+`make test-gitops` sets PYSWARM_FULL, which cuts the power of the leader's machine instead of killing its manager, and
+adds the incidents and image updates that take minutes to observe."""
+
+from __future__ import annotations
+
+import hmac
+import json
+import os
+import signal
+import ssl
+import threading
+import urllib.request
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+import pytest
+
+from cli.machine.lab import Machine
+from pyswarm.errors import PyswarmError
+from pyswarm.host import supervisor
+from tests import git_server, inbox
+from tests.e2e.cluster import Cluster, busybox_context, until
+from tests.e2e.lab_cluster import LabCluster, fetch
+from tests.integration.image_lab import registry  # noqa: F401
+
+pytestmark = [pytest.mark.e2e, pytest.mark.root]
+
+FULL = bool(os.environ.get("PYSWARM_FULL"))
+PATIENCE = 240.0
+SERVE = "cat /version /run/secrets/key /motd | xargs > /www/index.html; exec httpd -f -h /www"
+
+
+def compose(command: str, elsewhere: Machine) -> str:
+    web = {
+        "build": ".",
+        "init": True,
+        "command": ["sh", "-c", command],
+        "ports": ["8080:80"],
+        "secrets": ["key"],
+        "configs": ["motd"],
+        "healthcheck": {
+            "test": "wget -qO- 127.0.0.1",
+            "interval": "500ms",
+            "start_period": "60s",
+            "start_interval": "200ms",
+        },
+        "deploy": {
+            "update_config": {"order": "start-first", "monitor": "1s"},
+            "placement": {"constraints": [f"node.hostname != {elsewhere.name}"]},
+        },
+    }
+    files = {"secrets": {"key": {"file": "key"}}, "configs": {"motd": {"file": "motd"}}}
+    return json.dumps({"services": {"web": web}, **files}, indent=1)
+
+
+@pytest.fixture
+def swarm() -> Iterator[LabCluster]:
+    cluster = LabCluster("a", 3, 0)
+    try:
+        cluster.init()
+        cluster.lab.join_all()
+        yield cluster
+    finally:
+        for machine in cluster.lab.machines:
+            for log in (machine.state / "log").glob("manager.log"):
+                print(f"--- {machine.name}", *log.read_text().splitlines()[-40:], sep="\n")
+        cluster.leave()
+
+
+@contextmanager
+def steady_requests(address: str) -> Iterator[Counter[str]]:
+    """Yield how often each page was served; "" counts the requests that failed."""
+    pages, stop = Counter[str](), threading.Event()
+
+    def run() -> None:
+        while not stop.wait(0.05):
+            pages[fetch(address, 30, "/")] += 1
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield pages
+    finally:
+        stop.set()
+        thread.join()
+
+
+def asked(machine: Machine, *arguments: str) -> str | None:
+    """Return a command's output, or None while the managers have no leader."""
+    with suppress(PyswarmError):
+        return machine.pyswarm(*arguments)
+    return None
+
+
+def call_webhook(machine: Machine, secret: str) -> bool:
+    signature = "sha256=" + hmac.new(secret.encode(), b"{}", "sha256").hexdigest()
+    url = f"https://{machine.address}:8443/hooks/git/shop"
+    https = urllib.request.HTTPSHandler(context=ssl._create_unverified_context())
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
+    with (
+        suppress(OSError),
+        opener.open(urllib.request.Request(url, b"{}", {"X-Hub-Signature-256": signature}), timeout=60),
+    ):
+        return True
+    return False
+
+
+@pytest.mark.timeout(900)
+def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster) -> None:
+    first, second, _ = swarm.lab.machines
+    address, host = f"{second.address}:8080", swarm.lab.gateway
+    image = busybox_context(swarm.directory)
+    dockerfile = (image / "Dockerfile").read_text() + "COPY version /version\n"
+    with (
+        git_server.serving(swarm.directory / "shop", host) as repository,
+        inbox.webhook(host) as deploys,
+        inbox.webhook(host) as incidents,
+    ):
+
+        def reported(count: int) -> None:
+            until(lambda: len(deploys.messages) >= count, f"message {count} arrives", PATIENCE)
+
+        (image / "busybox").rename(repository.directory / "busybox")
+        good = {"Dockerfile": dockerfile, "compose.yml": compose(SERVE, first)}
+        repository.push("Start", {**good, "version": "v0\n", "key": "key0\n", "motd": "motd0\n"})
+        second.pyswarm(
+            "notification", "add", "--on", "deploy", "--on", "deploy-failure", "deploys", deploys.url
+        )
+        second.pyswarm("notification", "add", "--on", "node", "--on", "service", "incidents", incidents.url)
+        second.pyswarm("stack", "deploy", "--git", repository.url, "--follow", "--poll", "1s", "shop")
+        until(lambda: fetch(address, path="/") == "v0 key0 motd0", "the first commit is served")
+
+        with steady_requests(address) as pages:
+            repository.push("Good", {"version": "v1\n", "key": "key1\n", "motd": "motd1\n"})
+            reported(2)
+            ran = second.pyswarm("service", "inspect", "--format", "{{json .Spec.TaskTemplate}}", "shop_web")
+            typo = repository.push("Syntax error", {"compose.yml": "services: [\n"})
+            reported(3)
+            waiting = ("notification", "ls", "--format", "{{.Waiting}}")
+            until(lambda: asked(second, *waiting) == "0\n0\n", "the deliveries are recorded")
+
+            assert f"{first.name} Leader" in second.pyswarm(
+                "node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"
+            )
+            deploys.status = 503  # a message that is accepted just as its leader dies is sent again
+            log = first.state / "log" / "manager.log"
+            unbuildable = repository.push(
+                "Failing build", {**good, "Dockerfile": dockerfile + "RUN echo no compiler; exit 7\n"}
+            )
+            until(
+                lambda: f"deploying commit {unbuildable[:7]}" in log.read_text(),
+                "the leader begins the commit",
+            )
+            if FULL:
+                first.kill()
+            else:
+                os.kill(supervisor.holder(first.run / "manager.lock"), signal.SIGKILL)
+            deploys.status = 200
+            reported(4)
+
+            repository.push("Crash", {**good, "compose.yml": compose("echo no database; exit 3", first)})
+            reported(5)
+            assert fetch(address, 30, "/") == "v1 key1 motd1"
+            repository.push("Fix", {**good, "version": "v5\n", "key": "key5\n", "motd": "motd5\n"})
+            reported(6)
+            assert fetch(address, 30, "/") == "v5 key5 motd5"
+
+            second.pyswarm("stack", "rollback", "shop", "2")
+            assert fetch(address, 30, "/") == "v1 key1 motd1"
+            reported(7)
+        print(pages, *(f"{each['title']}\n{each['message']}" for each in deploys.messages), sep="\n\n")
+        assert set(pages) <= {"v0 key0 motd0", "v1 key1 motd1", "v5 key5 motd5"}
+        assert (
+            second.pyswarm("service", "inspect", "--format", "{{json .Spec.TaskTemplate}}", "shop_web") == ran
+        )
+        assert second.pyswarm("stack", "git", "ls", "--format", "{{.State}}") == "paused\n"
+        assert deploys.titles == [
+            "shop: revision 1 is live",
+            "shop: revision 2 is live",
+            f"shop: commit {typo[:7]} cannot be deployed",
+            f"shop: commit {unbuildable[:7]} cannot be deployed",
+            "shop: revision 3 failed",
+            "shop: revision 5 is live",
+            "shop: revision 6 is live",
+        ]
+        for message, cause in zip(
+            deploys.messages[2:5], ("compose.yml:2", "no compiler", "no database"), strict=True
+        ):
+            assert cause in message["message"]
+        if not FULL:
+            return
+
+        down = f"Node {first.name} is down"
+        until(lambda: incidents.titles, "the lost node is reported", PATIENCE)
+        first.start()
+        second.pyswarm(
+            "service",
+            "create",
+            "-d",
+            "--name",
+            "api",
+            "--restart-delay",
+            "1s",
+            "shop-web",
+            "sh",
+            "-c",
+            "echo bad key; exit 1",
+        )
+        second.pyswarm("swarm", "update", "--ui-addr", ":8443")
+        second.pyswarm("stack", "deploy", "--git", repository.url, "--follow", "--poll", "0s", "shop")
+        secret = second.pyswarm("stack", "git", "webhook", "shop").split()[-1]
+        repository.push("Announced", {"version": "v6\n"})
+        until(lambda: call_webhook(second, secret), "the webhook is accepted")
+        until(lambda: fetch(address, path="/") == "v6 key5 motd5", "the announced commit is served", PATIENCE)
+        until(
+            lambda: len(incidents.titles) >= 3, "the node's return and the crash loop are reported", PATIENCE
+        )
+        print(*(f"{each['title']}\n{each['message']}" for each in incidents.messages), sep="\n\n")
+        assert sorted(incidents.titles) == [down, f"Resolved: {down}", "Service api keeps crashing"]
+        assert any("bad key" in each["message"] for each in incidents.messages)
+
+
+@pytest.mark.skipif(not FULL, reason="waits for several checks of a tag: run `make test-gitops`")
+def test_a_tag_in_a_registry_is_followed(own: Cluster, registry, tmp_path) -> None:  # noqa: F811
+    cluster = own
+    context, tag = busybox_context(tmp_path), f"{registry.address}/app:stable"
+    base = (context / "Dockerfile").read_text()
+
+    def push(command: str) -> None:
+        (context / "Dockerfile").write_text(f"{base}CMD {command}\n")
+        cluster.build(tag, context)
+        cluster.cli("image", "push", tag)
+        cluster.cli("image", "rm", "--force", tag)
+
+    def history(*states: str) -> None:
+        command = ("stack", "history", "--format", "{{.Trigger}}:{{.State}}", "app")
+        until(lambda: cluster.cli(*command).split()[::-1] == [*states], f"the history is {states}", PATIENCE)
+
+    web = {"image": tag, "init": True, "deploy": {"update_config": {"monitor": "2s"}}}
+    (tmp_path / "compose.yml").write_text(
+        json.dumps({"services": {"web": {**web, "x-pyswarm": {"auto_update": {"every": "10s"}}}}})
+    )
+    push("exec sleep 1000")
+    cluster.cli("stack", "deploy", "app", cwd=tmp_path)
+    push("exit 3")
+    history("deploy:succeeded", "image:failed", "rollback:succeeded")
+    push("exec sleep 2000")
+    history("deploy:succeeded", "image:failed", "rollback:succeeded", "image:succeeded")

@@ -1,0 +1,110 @@
+"""`x-pyswarm.auto_update`: a tag's new digest becomes a revision, and one that failed is not tried again."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from manager.releases import auto_update
+from pyswarm.objects import ImageWatch
+from tests.unit import stack_releases
+from tests.unit.leader_parts import call, eventually, part
+from tests.unit.stack_releases import history, pinned, project, service, specs, swarm, write  # noqa: F401
+
+# ruff: noqa: F811 - the imported fixtures
+
+BAD = 9
+"""The tasks of this version crash."""
+
+
+@pytest.fixture(autouse=True)
+def shop(swarm, project, monkeypatch):
+    play = stack_releases._next_status
+
+    def next_status(task, now):
+        container = task.spec.container
+        if container.image == pinned(BAD):
+            task = replace(task, spec=replace(task.spec, container=replace(container, env=("CRASH=1",))))
+        return play(task, now)
+
+    monkeypatch.setattr(stack_releases, "_next_status", next_status)
+    web = service(image="app", **{"x-pyswarm": {"auto_update": {"every": "1h"}}})
+    write(project, {"web": web, "worker": web, "db": service(image="app")})
+    swarm("stack", "deploy", "--atomic", "shop")
+
+
+def push(swarm, version: int, **more) -> None:
+    swarm.played.answers["image.resolve"] = {"pinned": pinned(version), "created": 1.0, **more}
+
+
+def check(swarm, rounds: int = 1) -> list[str]:
+    """Have a new leader check the tags, and return the images once the outcome is known."""
+    updater = replace(swarm.control.updater)
+    for _ in range(rounds):
+        call(swarm, updater._round())
+    eventually(lambda: all(each.finished_at for each in history(swarm)))
+    return [specs(swarm)[f"shop_{name}"].task.container.image for name in ("web", "worker", "db")]
+
+
+def test_a_new_digest_is_one_revision_for_the_services_that_follow_it(swarm):
+    assert check(swarm) == [pinned(1)] * 3 and len(history(swarm)) == 1
+    push(swarm, 2)
+    with part(swarm, swarm.control.updater.run):
+        eventually(lambda: len(history(swarm)) == 2)
+    assert check(swarm) == [pinned(2), pinned(2), pinned(1)]
+    _, update = history(swarm)
+    assert (update.trigger, update.state, update.message) == ("image", "succeeded", "Update app:latest")
+    push(swarm, 1)
+    assert check(swarm) == [pinned(1)] * 3, "a tag that is moved back is followed too"
+
+
+def test_a_tag_is_checked_once_in_its_period(swarm):
+    swarm.played.asked.clear()
+    check(swarm, rounds=3)
+    assert [verb for verb, _ in swarm.played.asked].count("image.resolve") == 2
+
+
+def test_a_digest_that_failed_is_rolled_back_and_never_retried(swarm):
+    push(swarm, BAD)
+    assert check(swarm) == check(swarm) == [pinned(1)] * 3
+    assert [each.state for each in history(swarm)] == ["succeeded", "failed", "succeeded"]
+    swarm._call(lambda tx: [tx.delete(each) for each in tx.view.revisions("shop")[:-1]])
+    push(swarm, 2)
+    assert check(swarm)[0] == pinned(2)
+    push(swarm, BAD)
+    assert check(swarm)[0] == pinned(2) and len(history(swarm)) == 2
+
+
+def test_a_digest_that_a_user_rolled_back_stays_away(swarm):
+    push(swarm, 2)
+    check(swarm)
+    swarm("stack", "rollback", "shop")
+    assert check(swarm) == [pinned(1)] * 3 and len(history(swarm)) == 3
+
+
+def test_a_nodes_stale_copy_is_not_deployed_while_the_registry_is_down(swarm, monkeypatch):
+    monkeypatch.setattr(auto_update, "RETRY", 0.0)
+
+    def troubles() -> set[str]:
+        return swarm.objects(lambda view: {each.trouble for each in view.all(ImageWatch)})
+
+    push(swarm, 2, warning="the registry is down")
+    assert check(swarm, rounds=auto_update.PATIENCE + 1) == [pinned(1)] * 3
+    assert troubles() == {"the registry is down"}
+    push(swarm, 1)
+    check(swarm)
+    assert troubles() == {""}
+
+
+@pytest.mark.parametrize(
+    ("image", "every", "problem"),
+    [
+        ("app", "1s", "at least"),
+        ("app", "0s", "at least"),
+        (pinned(1).replace(":latest", ""), "1h", "no tag"),
+    ],
+)
+def test_settings_that_cannot_work_are_refused(swarm, project, image, every, problem):
+    write(project, {"web": service(image=image, **{"x-pyswarm": {"auto_update": {"every": every}}})})
+    assert problem in swarm("stack", "deploy", "shop", code=1).stderr
