@@ -7,7 +7,7 @@ SOURCES := cli web engine_api manager node_agent compose pyswarm tests proto ben
 # Without compiled files every worker of the tests spends four seconds on rewriting assertions.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help docs deb demo demo-down test test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-network bench-freeze bench-lab bench-load bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
+.PHONY: help docs deb demo demo-down test test-gitops test-s3 test-fast check static format lint types contracts proto proto-check bench bench-scale bench-recovery bench-deploy bench-network bench-freeze bench-lab bench-load bench-page bench-releases record-builds compare-docker sim chaos chaos-data chaos-postgres clean constraints deps deps-dev bench-docker compare-clients
 .PHONY: deps-machines test-machines test-machines-short test-debian12 test-debian13 test-lowest
 
 help: ## List the targets

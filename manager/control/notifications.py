@@ -84,9 +84,7 @@ class ChannelService:
         try:
             await delivery.send(self.builder.unseal(channel.url).decode(), notice)
         except delivery.NotDelivered as error:
-            raise delivery.NotDelivered(
-                f"notification channel {channel.id} did not take the message: {error}"
-            ) from None
+            raise Invalid(f"notification channel {channel.id} did not take the message: {error}") from None
         return Empty()
 
 

@@ -91,5 +91,6 @@ def broken_commit(source: GitSource) -> Notice:
         topic="deploy-failure",
         stack=source.id,
         title=f"{source.id}: commit {source.commit[:7]} cannot be deployed",
-        body=f"{source.failure}\nNothing was changed. Push a fix, or try again with `pyswarm stack git deploy {source.id}`.",
+        body=f"{source.failure}\nNothing was changed. Push a fix, or try again with "
+        f"`pyswarm stack git deploy {source.id}`.",
     )

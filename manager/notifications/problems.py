@@ -19,6 +19,7 @@ from pyswarm.objects import (
     TaskState,
     Topic,
 )
+from pyswarm.one_off import ONE_OFF_LABEL
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis, domains, health
 from pyswarm.status.codes import Code
@@ -87,7 +88,8 @@ def _of_node(view: View, node: Node, cluster: Cluster) -> Iterator[Problem]:
 def _of_service(view: View, service: Service, cluster: Cluster) -> Iterator[Problem]:
     tasks, key = view.tasks_of_service(service.id), f"service/{service.id}"
     looping = any(_in_crash_loop(task, cluster.now) for task in tasks)
-    suspect = looping or any(task.status.state in WENT_WRONG for task in tasks)
+    one_off = service.spec.standalone or ONE_OFF_LABEL in service.spec.labels  # its user sees how it ends
+    suspect = looping or (not one_off and any(task.status.state in WENT_WRONG for task in tasks))
     if not suspect or service.pending_delete or service.spec.stopped:
         return
     progress = health.progress_of(service, tasks, cluster.now, cluster.known)

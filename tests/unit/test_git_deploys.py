@@ -29,7 +29,7 @@ from pyswarm.api import (
 from pyswarm.client import Client
 from pyswarm.clock import SystemClock
 from pyswarm.errors import Conflict, Invalid, NotFound, PermissionDenied
-from pyswarm.objects import GitSettings, GitSource, Grant, Secret
+from pyswarm.objects import Channel, GitSettings, GitSource, Grant, Secret
 from pyswarm.transport.rpc import Peer
 from pyswarm.validation.git import check_settings
 from tests import git_server
@@ -184,14 +184,18 @@ def test_path_tag_variables_and_credentials(swarm, repository, project):  # noqa
     assert (listed.inputs, listed.webhook_key) == (b"", b"")
 
 
-def test_an_outage_of_the_server_is_shown_and_overcome(swarm, repository):
+def test_a_broken_commit_is_reported_once_and_an_outage_of_the_server_is_overcome(swarm, repository):
     repository.push("First", compose(1))
     connect(swarm, repository, "--poll", "1s")
+    swarm._call(lambda tx: tx.put(Channel(id="ops")))
+    typo = dealt_with(swarm, repository.push("Typo", {"compose.yml": "services: ["})).commit
     repository.down = True
     commit = repository.push("Second", compose(2))
     assert "503" in eventually(lambda: source(swarm).trouble)
     repository.down = False
     assert not dealt_with(swarm, commit).trouble
+    queued = swarm.objects(lambda view: view.get(Channel, "ops")).outbox
+    assert [each.title for each in queued] == [f"shop: commit {typo[:7]} cannot be deployed"]
 
 
 def test_access_to_nodes_needs_the_privileged_option(swarm, repository, tmp_path):

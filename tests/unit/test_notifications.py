@@ -32,7 +32,9 @@ from tests.unit.stack_releases import NODES, QUICK, project, service, swarm, wri
 
 
 @pytest.fixture(autouse=True)
-def quick(monkeypatch):
+def quick(swarm, monkeypatch):
+    for node in NODES:
+        swarm.note(node, status=replace(node.status, state=NodeState.READY), manager_status=None)
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))
     monkeypatch.setenv("no_proxy", "*")
     monkeypatch.setattr(watcher, "PERIOD", 0.02)
@@ -119,7 +121,9 @@ def test_brief_problems_and_brief_recoveries_are_not_reported(swarm, monkeypatch
 
 
 def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, project):
-    write(project, {"web": service(1, **{"x-pyswarm": {"domains": ["shop.localhost:80"]}})})
+    write(
+        project, {"web": service(1, **{"x-pyswarm": {"domains": [{"host": "shop.localhost", "port": 80}]}})}
+    )
     swarm("stack", "deploy", "-d", "shop")
     add(swarm, topics=("disk", "backup", "certificate"))
     full = Finding(
@@ -153,7 +157,7 @@ def test_a_crash_loop_is_reported_with_its_log_unless_a_deploy_was(swarm, projec
             )
         },
     )
-    swarm("stack", "deploy", "shop", code=1)
+    swarm("stack", "deploy", "--atomic", "--timeout", "1s", "shop", code=1)
     swarm("service", "create", "-d", "--name", "api", "--restart-delay", "1ms", "-e", "CRASH=1", "app")
     eventually(lambda: len(told(swarm)) >= 2)
     assert told(swarm) == ["shop: revision 1 failed", "Service api keeps crashing"]
@@ -190,7 +194,7 @@ def test_mail_and_the_test_message(swarm):
     assert [each["Subject"] for each in server.messages] == ["Test from pyswarm"]
     assert "did not take the message" in swarm("notification", "test", "ops", code=1).stderr
     swarm("notification", "rm", "ops")
-    assert "no such notification channel" in swarm("notification", "rm", "ops", code=1).stderr
+    assert "No such notification channel" in swarm("notification", "rm", "ops", code=1).stderr
 
 
 def test_bad_input_adds_nothing(swarm):

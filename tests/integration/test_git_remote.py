@@ -1,0 +1,76 @@
+"""The managers' git client against Debian's sshd and a server of static files, both on loopback."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from manager.git import remote
+from pyswarm.objects import GitSettings
+from tests.e2e.backup_servers import HOST, _free_ports, _running
+from tests.git_server import Repository
+
+
+@pytest.fixture
+def repository(tmp_path: Path) -> Repository:
+    found = Repository(tmp_path / "shop")
+    found.push("First", {"compose.yml": "services: {}\n"})
+    return found
+
+
+@pytest.fixture
+def ssh_url(tmp_path: Path, repository: Repository) -> Iterator[str]:
+    (port,) = _free_ports(1)
+    for name in ("host", "user", "other"):
+        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / name], check=True)
+    (tmp_path / "sshd_config").write_text(
+        f"ListenAddress {HOST}:{port}\nHostKey {tmp_path}/host\nAuthorizedKeysFile {tmp_path}/user.pub\n"
+        "PasswordAuthentication no\nStrictModes no\nPidFile none\n"
+    )
+    Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
+    with _running(
+        ["/usr/sbin/sshd", "-D", "-e", "-f", f"{tmp_path}/sshd_config"], port, tmp_path / "sshd.log"
+    ):
+        yield f"ssh://root@{HOST}:{port}{repository.directory}"
+
+
+async def checked_out(repository: remote.Remote, directory: Path) -> tuple[str, str]:
+    commit, subject = await repository.fetch(await repository.head(), directory / "git")
+    await repository.check_out(commit, directory / "git", directory / "files")
+    return subject, (directory / "files" / "compose.yml").read_text()
+
+
+@pytest.mark.root
+async def test_a_deploy_key_and_the_servers_first_host_key(tmp_path: Path, ssh_url: str) -> None:
+    settings, private = GitSettings(url=ssh_url, secret="key"), tmp_path / "private"
+    key = (tmp_path / "user").read_bytes().replace(b"\n", b"\r\n").strip()
+    with remote.opened(settings, key, "", private) as repository:
+        assert await checked_out(repository, tmp_path) == ("First", "services: {}\n")
+        known = repository.host_keys
+    assert (tmp_path / "host.pub").read_text().split()[1] in known
+    assert not list(private.iterdir())
+
+    other = f"{known.split()[0]} {(tmp_path / 'other.pub').read_text()}"
+    for secret, remembered, problem in (
+        (key, other, "Host key verification failed"),
+        (key + b"\n" + other.encode(), known, "Host key verification failed"),
+        ((tmp_path / "other").read_bytes(), known, "Permission denied"),
+    ):
+        with remote.opened(settings, secret, remembered, private) as repository:
+            with pytest.raises(remote.GitFailed, match=problem):
+                await repository.head()
+
+
+async def test_a_server_of_static_files(tmp_path: Path, repository: Repository) -> None:
+    (port,) = _free_ports(1)
+    repository.git("update-server-info")
+    command = [sys.executable, "-m", "http.server", "-b", HOST, "-d", str(repository.directory), str(port)]
+    with _running(command, port, tmp_path / "http.log"):
+        with remote.opened(
+            GitSettings(url=f"http://{HOST}:{port}/.git"), b"", "", tmp_path / "private"
+        ) as found:
+            assert await checked_out(found, tmp_path) == ("First", "services: {}\n")
