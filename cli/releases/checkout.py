@@ -25,7 +25,9 @@ class Checkout:
     root: Path
 
     def contains(self, path: str | Path) -> bool:
-        return Path(os.path.realpath(path)).is_relative_to(os.path.realpath(self.root))
+        return "\0" not in str(path) and Path(os.path.realpath(path)).is_relative_to(
+            os.path.realpath(self.root)
+        )
 
     def read(self, path: str, most: int) -> bytes:
         if not self.contains(path):
@@ -90,8 +92,12 @@ class Checkout:
                     if outside and context == build.context
                     else []
                 )
-            elif is_remote(context) or not Path(context).is_absolute():
+            elif is_remote(context) or "://" in context or not Path(context).is_absolute():
                 problems.append(f"{context} is neither in the repository nor an http(s) URL")
             elif escaping := [path for name in read if not self.contains(path := Path(context, name))]:
                 problems.append(f"{escaping[0]} is outside the repository")
+        local = build.dockerfile and not build.context.startswith(_URLS)
+        if local and not problems and not self.is_file(str(Path(build.context, build.dockerfile))):
+            # The build would go on to look for it in this process's working directory
+            problems.append(f"{Path(build.context, build.dockerfile)} does not exist")
         return problems

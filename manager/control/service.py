@@ -173,7 +173,9 @@ class Control:
         self.renew_session = people.renew_session
         self.events = Events(controller, clock).stream
         self.supervisor = RevisionSupervisor(controller, builder, clock, self.logs)
-        workspace = Workspace(Path(info.state_dir, "git"), Path(info.run_dir, "git"), info.inner_socket)
+        workspace = Workspace(
+            Path(info.state_dir, "manager", "git"), Path(info.run_dir, "manager", "git"), info.inner_socket
+        )
         self.follower = GitFollower(controller, builder, clock, workspace)
         git = GitService(controller, builder, clock, self.follower)
         self.git_sources, self.connect_git, self.change_git = git.sources, git.connect, git.change

@@ -82,6 +82,8 @@ class GitFollower:
                 while True:
                     self._changed.clear()
                     wanted, ready = await self._controller.read(_wanted)
+                    self._due = {stack: at for stack, at in self._due.items() if stack in wanted}
+                    self._failures = {stack: n for stack, n in self._failures.items() if stack in wanted}
                     for stack, (connection, task) in list(running.items()):
                         if task.done():
                             del running[stack]
@@ -173,7 +175,7 @@ class GitFollower:
     @asynccontextmanager
     async def _directory(self, stack: str) -> AsyncGenerator[Path]:
         """Yield an empty directory. Its name is always the same, so that builds find their previous context."""
-        self._workspace.checkouts.mkdir(mode=0o700, exist_ok=True)
+        self._workspace.checkouts.mkdir(mode=0o700, parents=True, exist_ok=True)
         directory = self._workspace.checkouts / hashlib.sha256(stack.encode()).hexdigest()[:24]
         await asyncio.to_thread(shutil.rmtree, directory, ignore_errors=True)
         directory.mkdir()

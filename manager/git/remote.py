@@ -54,7 +54,7 @@ def opened(settings: GitSettings, credentials: bytes, host_keys: str, private: P
     the kind that the URL needs."""
     if shutil.which("git") is None:
         raise GitFailed("git is not installed on the leading manager: run `pyswarm setup` on every manager")
-    private.mkdir(mode=0o700, exist_ok=True)
+    private.mkdir(mode=0o700, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=private) as home:
         utf16 = credentials.startswith((b"\xff\xfe", b"\xfe\xff"))
         text = credentials.decode("utf-16" if utf16 else "utf-8-sig", "replace").replace("\r\n", "\n").strip()

@@ -114,6 +114,9 @@ class ImageUpdater:
                 except (Unavailable, Conflict) as error:
                     log.warning("image updates could not be stored: %s", error)
                     wait = RETRY
+                except Exception:  # no answer of a registry may end this manager's leadership
+                    log.exception("checking for new images failed unexpectedly")
+                    wait = RETRY
                 await asyncio.sleep(PAUSE)
                 await within(max(0.0, wait - PAUSE) if wait < math.inf else None, self._changed.wait())
         finally:

@@ -95,6 +95,12 @@ def asked(machine: Machine, *arguments: str) -> str | None:
     return None
 
 
+def deploying(swarm: LabCluster, commit: str) -> Machine | None:
+    """Return the machine whose manager has begun to deploy the commit."""
+    logs = ((each, (each.state / "log" / "manager.log").read_text()) for each in swarm.lab.machines)
+    return next((each for each, log in logs if f"deploying commit {commit[:7]}" in log), None)
+
+
 def call_webhook(machine: Machine, secret: str) -> bool:
     signature = "sha256=" + hmac.new(secret.encode(), b"{}", "sha256").hexdigest()
     url = f"https://{machine.address}:8443/hooks/git/shop"
@@ -142,22 +148,18 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
             waiting = ("notification", "ls", "--format", "{{.Waiting}}")
             until(lambda: asked(second, *waiting) == "0\n0\n", "the deliveries are recorded")
 
-            assert f"{first.name} Leader" in second.pyswarm(
-                "node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"
-            )
             deploys.status = 503  # a message that is accepted just as its leader dies is sent again
-            log = first.state / "log" / "manager.log"
             unbuildable = repository.push(
                 "Failing build", {**good, "Dockerfile": dockerfile + "RUN echo no compiler; exit 7\n"}
             )
-            until(
-                lambda: f"deploying commit {unbuildable[:7]}" in log.read_text(),
-                "the leader begins the commit",
-            )
+            leader = until(lambda: deploying(swarm, unbuildable), "the leader begins the commit")
             if FULL:
+                assert leader == first, "the stack and the requests avoid only this machine"
                 first.kill()
             else:
-                os.kill(supervisor.holder(first.run / "manager.lock"), signal.SIGKILL)
+                pid = supervisor.holder(leader.run / "manager.lock")
+                assert pid, "the leader's manager is running"
+                os.kill(pid, signal.SIGKILL)
             deploys.status = 200
             reported(4)
 

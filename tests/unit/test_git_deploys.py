@@ -311,6 +311,7 @@ def test_bad_settings_are_refused(settings):
         ({"build": {"dockerfile": "../outside/file"}}, "", "outside the repository"),
         ({"build": {"additional_contexts": {"x": "../outside"}}}, "", "outside the repository"),
         ({"build": {"additional_contexts": {"x": "oci-layout:///srv/x"}}}, "", "neither in the repository"),
+        ({"build": {"dockerfile": "outside/file"}}, "", "does not exist"),
         ({"build": {"ssh": ["default"]}}, "", "own keys"),
         ({"build": {"network": "host"}}, "", "--privileged"),
         ({"volumes": ["./html:/www"]}, "", "no checkout"),

@@ -25,6 +25,7 @@ from pyswarm.specs import BackupSpec, VolumeSpec
 from pyswarm.transport.rpc import Peer
 from pyswarm.transport.wire import to_bytes
 from tests import inbox
+from tests.unit import stack_releases
 from tests.unit.leader_parts import call, eventually, part
 from tests.unit.stack_releases import NODES, QUICK, project, service, swarm, write  # noqa: F401
 
@@ -146,7 +147,11 @@ def test_a_full_disk_a_late_backup_and_an_expiring_certificate(swarm, project):
     assert "pyswarm system prune" in channel(swarm).outbox[0].body
 
 
-def test_a_crash_loop_is_reported_with_its_log_unless_a_deploy_was(swarm, project):
+def test_a_crash_loop_is_reported_with_its_log_unless_a_deploy_was(swarm, project, monkeypatch):
+    play = stack_releases._next_status
+    monkeypatch.setattr(
+        stack_releases, "_next_status", lambda *given: (s := play(*given)) and replace(s, container_id="c")
+    )
     add(swarm)
     policy = {**QUICK, "restart_policy": {"delay": "1ms"}}
     write(
