@@ -44,7 +44,15 @@ _ATTRIBUTES: Mapping[FieldPath, FieldPath] = {
     ("placement", "strategy"): ("x-pyswarm", "placement_strategy"),
     **{
         (name,): ("x-pyswarm", name)
-        for name in ("domains", "canary", "autoscale", "schedule", "volumes_per_slot", "volumes_move_after")
+        for name in (
+            "domains",
+            "canary",
+            "autoscale",
+            "auto_update",
+            "schedule",
+            "volumes_per_slot",
+            "volumes_move_after",
+        )
     },
 }
 """The Compose attribute for each field of a service's spec. The longest matching prefix of a path is used."""

@@ -11,7 +11,7 @@ import click
 
 from cli import credentials
 from cli.app import connected, current_app, format_option, quiet_option, read_only, warn
-from cli.commands.stack import stack_argument
+from cli.commands.completion import complete_stacks
 from cli.lazy import LazyGroup
 from cli.output.table import Layout, formatted, row
 from pyswarm.api import ChangeGitRequest, ConnectGitRequest, GitInputs
@@ -32,6 +32,7 @@ LAYOUT = Layout(
     others=("Path", "Poll", "Author"),
     quiet="Stack",
 )
+stack_argument = click.argument("name", metavar="STACK", shell_complete=complete_stacks())
 
 
 def deploy_from_git(name: str, options: Mapping[str, Any]) -> None:

@@ -557,6 +557,30 @@ class GitJobResult(_message.Message):
     warnings: _containers.RepeatedScalarFieldContainer[str]
     def __init__(self, outcome: _Optional[str] = ..., error: _Optional[str] = ..., warnings: _Optional[_Iterable[str]] = ...) -> None: ...
 
+class AddChannelRequest(_message.Message):
+    __slots__ = ("name", "url", "topics", "stacks")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    TOPICS_FIELD_NUMBER: _ClassVar[int]
+    STACKS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    url: str
+    topics: _containers.RepeatedScalarFieldContainer[str]
+    stacks: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., url: _Optional[str] = ..., topics: _Optional[_Iterable[str]] = ..., stacks: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ChannelRequest(_message.Message):
+    __slots__ = ("name",)
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class ChannelsResponse(_message.Message):
+    __slots__ = ("channels",)
+    CHANNELS_FIELD_NUMBER: _ClassVar[int]
+    channels: _containers.RepeatedCompositeFieldContainer[_objects_pb2.Channel]
+    def __init__(self, channels: _Optional[_Iterable[_Union[_objects_pb2.Channel, _Mapping]]] = ...) -> None: ...
+
 class IssueClientRequest(_message.Message):
     __slots__ = ("name", "csr", "user")
     NAME_FIELD_NUMBER: _ClassVar[int]

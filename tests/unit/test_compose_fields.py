@@ -46,6 +46,7 @@ REST: dict[str, Any] = {
 }
 """What a service may refer to; so is the service `n`."""
 EXAMPLES: dict[str, Any] = {
+    "x-pyswarm.auto_update.every": "70s",
     "deploy.placement.constraints": ["node.role==worker"],
     "deploy.placement.preferences.*.spread": "node.labels.rack",
     "deploy.resources.reservations.devices.*.count": 3,
