@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 
 from manager.control.auth.rbac import Access, stack_of
@@ -16,10 +16,10 @@ from manager.releases.outcome import Outcome
 from manager.state import View
 from pyswarm.api import KEPT_SECRET, DeployAction, DeployRequest, DeployResponse, RevisionContent
 from pyswarm.errors import Conflict, Invalid, NotFound, PyswarmError
-from pyswarm.objects import Config, Network, Reason, Secret, Service, StackRevision, Volume
+from pyswarm.objects import Config, Network, Reason, Secret, Service, StackRevision, UpdateStatus, Volume
 from pyswarm.specs import STACK_LABEL, SecretSpec, ServiceSpec
 from pyswarm.status.codes import Code
-from pyswarm.status.reasons import reason
+from pyswarm.status.reasons import reason, with_update_reason
 from pyswarm.status.revisions import current, recorded_stack, rollback_target
 
 MAX_MESSAGE = 200
@@ -195,6 +195,7 @@ def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access:
     missing = tuple(spec for spec in content.volumes if tx.view.by_name(Volume, spec.name) is None)
     services = tuple(_with_current_login(tx.view, spec) for spec in content.services)
     response = _apply(tx, builder, stack, replace(content, services=services, volumes=missing), surplus)
+    _skip_canaries(tx, _changed(response))
     revision = StackRevision(
         id="",
         stack=stack,
@@ -209,6 +210,19 @@ def rollback(tx: Transaction, builder: Builder, stack: str, number: int, access:
     )
     restored = replace(contents.snapshot(tx.view, stack), sources=content.sources)
     return replace(response, stack_revision=_summary(history.record(tx, builder, revision, restored)))
+
+
+def _skip_canaries(tx: Transaction, names: Iterable[str]) -> None:
+    """Begin these services' updates past their canary phase, which would leave most requests with the bad release."""
+    for service in filter(None, [tx.view.service_named(name) for name in names]):
+        if (
+            service.spec.canary is not None
+            and service.update_status is None
+            and service.previous_spec is not None
+        ):
+            status = UpdateStatus(state="updating", started_at=tx.now, progressed_at=tx.now)
+            status = with_update_reason(status, reason(Code.UPDATING), None, tx.now)
+            tx.put(replace(service, in_canary=False, update_status=status))
 
 
 def _last_that_worked(view: View, stack: str) -> StackRevision:

@@ -6,9 +6,13 @@ from dataclasses import replace
 
 import pytest
 
+from manager.control.desired import new_service
+from manager.orchestrator import reaper
 from pyswarm.api import LogMessage
+from pyswarm.client import Client
 from pyswarm.objects import StackRevision
-from pyswarm.one_off import ONE_OFF_LABEL
+from pyswarm.one_off import ONE_OFF_LABEL, one_off
+from pyswarm.specs import with_container
 from pyswarm.status.revisions import rollback_target
 from tests.unit.stack_releases import (
     history,
@@ -105,6 +109,20 @@ def test_a_rollback_updates_dependencies_first(swarm, project):
     swarm("stack", "rollback", "shop")
     assert starts(swarm)[-2:] == [("shop_z", 1), ("shop_a", 1)]
     assert "no earlier revision that worked" in swarm("stack", "rollback", "shop", code=1).stderr
+
+
+def test_a_rollback_has_no_canary_phase(swarm, project):
+    swarm("network", "create", "--ingress", "ingress")
+    routed = {"x-pyswarm": {"domains": ["shop.localhost"], "canary": {"weight": 0.1, "for": "1h"}}}
+    write(project, {"web": service(1, **routed)})
+    swarm("stack", "deploy", "-d", "shop")
+    settled(swarm, (1, "succeeded"))
+    write(project, {"web": service(2, **routed)})
+    swarm("stack", "deploy", "-d", "shop")
+    swarm("service", "promote", "-d", "shop_web")
+    settled(swarm, (1, "succeeded"), (2, "succeeded"))
+    swarm("stack", "rollback", "-d", "shop")
+    settled(swarm, (1, "succeeded"), (2, "succeeded"), (3, "succeeded"))
 
 
 def test_a_rollback_that_lacks_a_secret_changes_nothing(swarm, project):
@@ -217,6 +235,34 @@ def test_a_one_off_has_the_services_settings_but_none_of_its_traffic(swarm, proj
     swarm("stack", "run", "shop", "shop_web", "CRASH", code=3)
     assert list(specs(swarm)) == ["shop_web"] and len(history(swarm)) == 1
     assert "has no service wep (did you mean web?)" in swarm("stack", "run", "shop", "wep", code=1).stderr
+
+
+def test_a_one_off_outlasts_a_prune_but_not_its_command(swarm, project, monkeypatch):
+    def start(word):
+        spec = with_container(one_off(specs(swarm)["shop_web"], word.lower(), [word]), attach_first=True)
+        swarm._call(lambda tx: new_service(tx, spec))  # as by a client that is killed afterwards
+
+    monkeypatch.setattr(reaper, "LINGER", 0.0)
+    write(project, {"web": service(1)})
+    swarm("stack", "deploy", "shop")
+    start("HANG")
+    start("DONE")
+    swarm.wait_for(lambda view: view.service_named("shop_web-done") is None or None)
+    assert "nothing to do" in swarm("stack", "plan", "--prune", "shop").stdout
+    swarm("stack", "deploy", "--prune", "shop")
+    assert sorted(specs(swarm)) == ["shop_web", "shop_web-hang"]
+
+
+@pytest.mark.parametrize(("flags", "web"), [(["--atomic"], service(1)), ([], hooked(1))])
+def test_what_an_older_leader_would_ignore_is_refused(swarm, project, monkeypatch, flags, web):
+    async def as_before_revisions(client, request):
+        return replace(await deploy(client, request), keeps_revisions=False)
+
+    deploy = Client.deploy
+    monkeypatch.setattr(Client, "deploy", as_before_revisions)
+    write(project, {"web": web})
+    assert "need pyswarm 0.3.0" in swarm("stack", "deploy", *flags, "shop", code=1).stderr
+    assert not specs(swarm)
 
 
 @pytest.mark.parametrize(("command", "code"), [("report", 0), ("CRASH", 3)])
