@@ -13,8 +13,8 @@ from cli.commands.completion import complete
 from cli.lazy import GoCommand
 from cli.output.wrap import paragraph
 from pyswarm.docker.names import did_you_mean
-from pyswarm.errors import NotFound
-from pyswarm.objects import Node, Service, Task, Volume
+from pyswarm.errors import NotFound, PyswarmError
+from pyswarm.objects import GitSource, Node, Service, Task, Volume
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import diagnosis
 from pyswarm.status.diagnosis import Answer, Cluster
@@ -54,14 +54,23 @@ async def _fetch_cluster(client: Client, now: float) -> Cluster:
         services={each.id: each for each in await client.services()},
     )
     domains = await client.domains() if any(each.spec.domains for each in known.services.values()) else ()
+    repositories: Sequence[GitSource] = ()
+    with suppress(PyswarmError):  # managers before 0.3.0 do not know the question
+        repositories = await client.git_sources()
     return Cluster(
-        known=known, tasks=await client.tasks(), now=now, volumes=await client.volumes(), domains=domains
+        known=known,
+        tasks=await client.tasks(),
+        now=now,
+        volumes=await client.volumes(),
+        domains=domains,
+        repositories=repositories,
     )
 
 
 async def _diagnose(client: Client, name: str, cluster: Cluster) -> Sequence[Answer]:
     """Diagnose the stack, service, node, task, volume or domain with this name, looking in that order."""
-    if any(each.spec.labels.get(STACK_LABEL) == name for each in cluster.known.services.values()):
+    stacks = {each.spec.labels.get(STACK_LABEL) for each in cluster.known.services.values()}
+    if name in stacks or any(each.id == name and each.settings.follow for each in cluster.repositories):
         return diagnosis.stack(name, cluster)
     with suppress(NotFound):
         service = await client.get(Service, name)

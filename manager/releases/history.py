@@ -12,7 +12,7 @@ from manager.releases import content as contents
 from manager.releases.outcome import has_converged
 from manager.state import Changed
 from pyswarm.api import RevisionContent
-from pyswarm.objects import Service, StackRevision
+from pyswarm.objects import GitSource, Service, StackRevision
 from pyswarm.status.revisions import current, recorded_stack
 
 SAME_DEPLOY = 30.0
@@ -86,6 +86,9 @@ def _record_change(tx: Transaction, builder: Builder, stack: str, services: set[
     if not content.services:
         for revision in history:
             tx.delete(revision)
+        if (source := tx.view.get(GitSource, stack)) is not None and source.settings.follow:
+            # This is how Docker's client removes a stack, which the next commit must not bring back
+            tx.put(replace(source, paused=True, requested=False, attempt="", preparing=""))
         return
     revision = _of_running(tx, stack, content)
     revision = replace(revision, trigger="service", author=tx.by, changed=tuple(sorted(services)))

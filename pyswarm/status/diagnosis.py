@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from pyswarm.api import Domain
 from pyswarm.docker import human
-from pyswarm.objects import Node, NodeState, Reason, Service, Task, Volume, terminal, volume_name
+from pyswarm.objects import GitSource, Node, NodeState, Reason, Service, Task, Volume, terminal, volume_name
 from pyswarm.specs import STACK_LABEL
 from pyswarm.status import domains, health
 from pyswarm.status.codes import Code
@@ -71,6 +71,7 @@ class Cluster:
     now: float
     volumes: Collection[Volume] = ()
     domains: Sequence[Domain] = ()
+    repositories: Sequence[GitSource] = ()
 
     def host(self, node_id: str) -> str:
         node = self.known.node(node_id)
@@ -282,8 +283,22 @@ def stack(name: str, cluster: Cluster) -> list[Answer]:
     answers = [service(each, cluster) for each in services]
     answers += [volume(v, cluster) for v in cluster.volumes if v.spec.labels.get(STACK_LABEL) == name]
     answers += [domain(each, cluster) for each in cluster.domains if each.stack == name]
+    answers += [repository(each) for each in cluster.repositories if each.id == name]
     answers.sort(key=lambda answer: (_waits_for_others(answer), answer.about))
     return _noteworthy(answers, Answer(about=name, well=True, said=("All services are healthy.",)))
+
+
+def repository(found: GitSource) -> Answer:
+    """A stack's repository needs attention while it is followed, and its newest commit cannot be deployed."""
+    name, url = found.id, found.settings.url
+    if not found.settings.follow or found.paused or not (found.trouble or found.failure):
+        return Answer(about=name, well=True, said=(f"It is deployed from {url}.",))
+    if found.trouble:
+        said, todo = f"It cannot follow its repository: {found.trouble}", "The next check tries again."
+    else:
+        said = f"Commit {found.commit[:7]} of {url} cannot be deployed: {found.failure.splitlines()[0]}"
+        todo = f"Push a fix, or try again with `pyswarm stack git deploy {name}`."
+    return Answer(about=name, well=False, said=(_sentence(said),), todo=(todo,))
 
 
 def _waits_for_others(answer: Answer) -> bool:
@@ -296,6 +311,7 @@ def everything(cluster: Cluster) -> list[Answer]:
     answers += [service(each, cluster) for each in cluster.known.services.values()]
     answers += [volume(each, cluster) for each in cluster.volumes]
     answers += [domain(each, cluster) for each in cluster.domains]
+    answers += map(repository, cluster.repositories)
     return _noteworthy(
         answers, Answer(about="cluster", well=True, said=("All nodes and services are healthy.",))
     )

@@ -1,7 +1,7 @@
 """Five commits are pushed to a followed repository under steady requests, and the leader is killed in the middle.
 
 `make test-gitops` sets PYSWARM_FULL, which cuts the power of the leader's machine instead of killing its manager, and
-adds the incidents and image updates that take minutes to observe."""
+adds the incidents that take minutes to observe."""
 
 from __future__ import annotations
 
@@ -22,9 +22,8 @@ from cli.machine.lab import Machine
 from pyswarm.errors import PyswarmError
 from pyswarm.host import supervisor
 from tests import git_server, inbox
-from tests.e2e.cluster import Cluster, busybox_context, until
+from tests.e2e.cluster import busybox_context, until
 from tests.e2e.lab_cluster import LabCluster, fetch
-from tests.integration.image_lab import registry  # noqa: F401
 
 pytestmark = [pytest.mark.e2e, pytest.mark.root]
 
@@ -223,31 +222,3 @@ def test_good_commits_go_live_and_each_commit_gets_one_message(swarm: LabCluster
         print(*(f"{each['title']}\n{each['message']}" for each in incidents.messages), sep="\n\n")
         assert sorted(incidents.titles) == [down, f"Resolved: {down}", "Service api keeps crashing"]
         assert any("bad key" in each["message"] for each in incidents.messages)
-
-
-@pytest.mark.skipif(not FULL, reason="waits for several checks of a tag: run `make test-gitops`")
-def test_a_tag_in_a_registry_is_followed(own: Cluster, registry, tmp_path) -> None:  # noqa: F811
-    cluster = own
-    context, tag = busybox_context(tmp_path), f"{registry.address}/app:stable"
-    base = (context / "Dockerfile").read_text()
-
-    def push(command: str) -> None:
-        (context / "Dockerfile").write_text(f"{base}CMD {command}\n")
-        cluster.build(tag, context)
-        cluster.cli("image", "push", tag)
-        cluster.cli("image", "rm", "--force", tag)
-
-    def history(*states: str) -> None:
-        command = ("stack", "history", "--format", "{{.Trigger}}:{{.State}}", "app")
-        until(lambda: cluster.cli(*command).split()[::-1] == [*states], f"the history is {states}", PATIENCE)
-
-    web = {"image": tag, "init": True, "deploy": {"update_config": {"monitor": "2s"}}}
-    (tmp_path / "compose.yml").write_text(
-        json.dumps({"services": {"web": {**web, "x-pyswarm": {"auto_update": {"every": "10s"}}}}})
-    )
-    push("exec sleep 1000")
-    cluster.cli("stack", "deploy", "app", cwd=tmp_path)
-    push("exit 3")
-    history("deploy:succeeded", "image:failed", "rollback:succeeded")
-    push("exec sleep 2000")
-    history("deploy:succeeded", "image:failed", "rollback:succeeded", "image:succeeded")

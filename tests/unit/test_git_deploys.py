@@ -108,6 +108,7 @@ def test_good_commits_go_live_and_bad_ones_leave_the_stack_running(swarm, reposi
     broken = dealt_with(swarm, repository.push("Typo", {"compose.yml": "services:\n  web: [\n"}))
     assert broken.failure.startswith("compose.yml:") and not broken.revision
     assert "compose.yml:" in swarm("stack", "git", "ls").stdout
+    assert f"Commit {broken.commit[:7]}" in swarm("why", "shop", code=1).stdout
 
     crash = repository.push("Crash", compose(2, environment=["CRASH=1"]))
     dealt_with(swarm, crash)
@@ -328,3 +329,11 @@ def test_a_project_is_confined_to_its_checkout(tmp_path, web, link, problem):
     with pytest.raises((Invalid, ComposeErrors), match=problem):
         loaded = load_project([root / "compose.yml"], environ={}, disk=Checkout(root))
         Checkout(root).check(deployment.specs_of(loaded, "shop"), privileged=False)
+
+
+def test_removing_the_last_service_pauses_following(swarm, repository):
+    """Docker's client removes a stack one service at a time, and the next commit must not bring it back."""
+    repository.push("First", compose(1))
+    connect(swarm, repository)
+    swarm("service", "rm", "shop_web")
+    assert source(swarm).paused
